@@ -153,7 +153,7 @@ func (s *Server) view(r *http.Request) *view {
 	case "nodes":
 		v.Nodes = s.newNodesView(&snapshot, v.Status.Nodes)
 	default:
-		// The path may be that of a failed form.
+		// The overview is also shown for the path of a failed form. Its refresh must not name that path.
 		name = ""
 		if v.Client != nil { // it has the page to itself
 			break

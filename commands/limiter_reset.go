@@ -30,8 +30,6 @@ func resetKeyCommand() Command {
 		details: []string{
 			"In a cluster, nodes remember a denial for up to one second. So a client may still be denied for " +
 				"that long after a reset.",
-			"If the ACL file restricts a user to certain clients, that user cannot reset a bucket that several " +
-				"clients share.",
 			"APIKEY selects the client as in RL.CHECK.",
 			"`POLICY *` includes the policies for other tiers, endpoints and attributes, and searches at most " +
 				"10000 of those. A policy's own conditions can supply a value that its PER needs. If a policy is " +
@@ -41,7 +39,8 @@ func resetKeyCommand() Command {
 				"to it. The reset prevents that.",
 			"In a cluster, the reset of a quota replies when the owner and the replica have saved it.",
 			"For a domain's bucket, the user needs the key pattern `~*`.",
-			"The user's key patterns must match the bucket's client. A bucket without a client needs `~*`.",
+			"The user's key patterns must match the bucket's client. A bucket without a client, such as a shared " +
+				"one, needs `~*`.",
 		},
 		Run: runResetKey,
 	}
