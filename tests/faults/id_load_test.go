@@ -30,6 +30,7 @@ const (
 type idLoad struct {
 	stop     func()
 	finished [3]atomic.Int64 // finished requests of the tiers "retried", "settled" and "holders"
+	refused  atomic.Int64    // calls that a node has refused; see isRefusal
 
 	mu     sync.Mutex
 	passed []harness.Admission
@@ -64,7 +65,8 @@ func (s *testCluster) callWithIDs(t *testing.T, client string) *idLoad {
 		{"holders", 2 * maxHolders, l.hold},
 	} {
 		for i := range kind.callers {
-			c := &idCaller{t: t, stop: ctx.Done(), nodes: s.Nodes, next: i, command: "RL.CHECK " + client + " TIER " + kind.tier}
+			command := "RL.CHECK " + client + " TIER " + kind.tier
+			c := &idCaller{t: t, stop: ctx.Done(), nodes: s.Nodes, next: i, command: command, refused: &l.refused}
 			running.Go(func() {
 				defer c.disconnect()
 				for ctx.Err() == nil {
@@ -88,9 +90,18 @@ func (l *idLoad) expectProgress(t *testing.T) {
 	}
 }
 
-// stopAndCheck waits until one more request has finished under each policy, and stops the load. It
-// then checks that neither the rate limit nor the concurrency limit was ever exceeded.
+// stopAndCheck is stopAndCheckLimits, and also checks that no node has refused a call.
 func (l *idLoad) stopAndCheck(t *testing.T) {
+	t.Helper()
+	l.stopAndCheckLimits(t)
+	if refused := l.refused.Load(); refused > 0 {
+		t.Errorf("%d calls with an ID got LOADING", refused)
+	}
+}
+
+// stopAndCheckLimits waits until one more request has finished under each policy, and stops the load. It
+// then checks that neither the rate limit nor the concurrency limit was ever exceeded.
+func (l *idLoad) stopAndCheckLimits(t *testing.T) {
 	t.Helper()
 	l.expectProgress(t)
 	l.stop()
@@ -210,6 +221,7 @@ type idCaller struct {
 	nodes      []*harness.Node
 	next       int
 	conn       *harness.Client
+	refused    *atomic.Int64
 	unanswered int // calls that got no decision from the bucket's owner
 }
 
@@ -235,6 +247,7 @@ func (c *idCaller) call(words string) idReply {
 			return idReply{allowed: allowed == 1, used: capacity - remaining, sent: sent}
 		}
 		if isRefusal(reply) { // the ledger allows no charge for it
+			c.refused.Add(1)
 			c.disconnect()
 			continue
 		}

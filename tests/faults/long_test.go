@@ -431,7 +431,7 @@ func (s *testCluster) disturb(t *testing.T, p *powerCluster) {
 	harness.WaitBalanced(t, s.Nodes)
 	load.excuseRefusals()
 	load.stopAndCheck(t, true)
-	ids.stopAndCheck(t)
+	ids.stopAndCheckLimits(t)
 	written()
 	p.expectAll(t)
 }
