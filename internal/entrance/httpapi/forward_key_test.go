@@ -105,8 +105,8 @@ func TestKeyParameter(t *testing.T) {
 	}
 }
 
-// FuzzForwardAuthKey checks that no unknown key gets a visitor without units past the limit. A value that is
-// too long may be refused instead, because a key could be anywhere in it.
+// FuzzForwardAuthKey checks that no unknown key gets a visitor without units past the limit. A value that cannot
+// be shortened is refused instead, because a key could be anywhere in it.
 func FuzzForwardAuthKey(f *testing.F) {
 	for _, value := range []string{"", "Bearer", "bearer\t\tx", "\xff", strings.Repeat("k", 5000), threeLongWords()} {
 		f.Add(value)
@@ -115,8 +115,11 @@ func FuzzForwardAuthKey(f *testing.F) {
 	s.do(forwardRequest("client=address&cost=2", visitor("POST", "/login")...))
 	f.Fuzz(func(t *testing.T, value string) {
 		w := s.do(forwardRequest("client=address"+keyParameter, visitor("POST", "/login", "X-Api-Key: "+value)...))
-		refused := w.Code == http.StatusBadRequest && len(value) > policy.MaxAPIKey
-		if w.Code != http.StatusTooManyRequests && !refused && !strings.Contains(value, "s3cret") {
+		want := http.StatusTooManyRequests
+		if len(httprate.APIKey(value)) > policy.MaxAPIKey {
+			want = http.StatusBadRequest
+		}
+		if w.Code != want && !strings.Contains(value, "s3cret") {
 			t.Fatal(summary(w))
 		}
 	})
