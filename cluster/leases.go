@@ -47,7 +47,7 @@ type leaseLoop struct {
 type slotMarks struct {
 	ready  atomic.Uint64 // slot version for which the buckets are ready to be served
 	closed atomic.Uint64 // slot version for which no new request may start
-	frozen atomic.Uint64 // slot version for which no reply may be sent
+	frozen atomic.Uint64 // slot version for which no decision may be confirmed
 	copied atomic.Uint64 // slot version for which an incoming handover has delivered the buckets
 }
 

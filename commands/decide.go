@@ -71,8 +71,13 @@ func (p *pendingDecision) Finish(_ *resp.Session, w *resp.Writer, now int64) {
 
 // Settle implements resp.Handler. It runs right before a batch of replies is sent, and waits for
 // the disk if --sync is always. It marks a decision as Lost if this node no longer owns its slot or
-// has no valid lease, so that the session replaces the reply.
+// has no valid lease, so that the session replaces the reply. Before the batch waits for other nodes,
+// it only calls confirmEarly.
 func (d *Dispatcher) Settle(s *resp.Session, decided []resp.Decided) {
+	if s.Barrier() {
+		d.confirmEarly(decided)
+		return
+	}
 	confirmation := d.engine.Confirm()
 	for i := range decided {
 		if !confirmation.StillOwns(decided[i].Slot, decided[i].Version) {
@@ -80,6 +85,14 @@ func (d *Dispatcher) Settle(s *resp.Session, decided []resp.Decided) {
 		}
 	}
 	d.timeBatch(s, len(decided))
+}
+
+// confirmEarly lets the decisions of a batch outlast a handover while the batch waits for other nodes.
+func (d *Dispatcher) confirmEarly(decided []resp.Decided) {
+	confirmation := d.engine.ReadLease()
+	for i := range decided {
+		decided[i].Version = confirmation.ConfirmEarly(decided[i].Slot, decided[i].Version)
+	}
 }
 
 // Replace implements resp.Handler. It writes a new reply for a command whose slot this node lost

@@ -103,8 +103,8 @@ func (l *deferredReplies) add() *placeholder {
 // isAwaited reports whether the session is waiting for deferred commands. The receiver may be nil.
 func (l *deferredReplies) isAwaited() bool { return l != nil && l.awaited }
 
-// startDeferred starts all deferred commands. If one panics, the session still waits for the
-// earlier commands and discards the replies of all later ones.
+// startDeferred lets the handler check the batch's slots, and starts all deferred commands. If one
+// panics, the session still waits for the earlier commands and discards the replies of all later ones.
 func (s *Session) startDeferred(wake func()) {
 	l := s.deferred
 	placeholders := l.placeholders[:l.n]
@@ -127,6 +127,9 @@ func (s *Session) startDeferred(wake func()) {
 			}
 		}
 	}()
+	if n := s.settleable(); n > 0 {
+		s.handler.Settle(s, s.decided[:n])
+	}
 	for ; i < len(placeholders); i++ {
 		placeholders[i].pending.Start(placeholders[i].wake)
 	}

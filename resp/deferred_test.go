@@ -87,6 +87,23 @@ func TestDefer(t *testing.T) {
 	}
 }
 
+// The handler sees the slots that a batch has used so far before each wait for deferred commands.
+func TestSettleBeforeDeferredStart(t *testing.T) {
+	for in, want := range map[string][][]uint16{
+		"DECIDE 1\r\n":                          nil,
+		"DEFER a\r\n":                           nil,
+		"DECIDE 1\r\nDEFER a 2\r\nDECIDE 3\r\n": {{1, 2, 3}},
+		"DECIDE 1\r\nDEFER a\r\nWAIT b 2\r\n":   {{1}},
+		"DECIDE 1\r\nDEFER a 2 again\r\n":       {{1, 2}, {1, 2}},
+	} {
+		c := newClient(t, &handler{})
+		c.send(in)
+		if diff := cmp.Diff(want, slots(c.handler.early)); diff != "" {
+			t.Errorf("%q: settled (-want +got):\n%s", in, diff)
+		}
+	}
+}
+
 // The deferred commands of a batch start together, and no output is released until all are ready.
 func TestDeferTogether(t *testing.T) {
 	for _, row := range []struct {

@@ -16,6 +16,7 @@ import (
 type handler struct {
 	lost     map[uint16]bool // slots that Settle reports as lost
 	settled  [][]resp.Decided
+	early    [][]resp.Decided // the calls of Settle before deferred commands start
 	waits    []*wait
 	atOnce   bool            // DEFER replies immediately instead of deferring
 	deferred []*wait         // deferred commands in the order they were started
@@ -184,9 +185,13 @@ func unknown(w *resp.Writer, args [][]byte) {
 	w.Error("ERR unknown command '" + string(args[0]) + "', with args beginning with: " + rest.String())
 }
 
-func (h *handler) Settle(_ *resp.Session, decided []resp.Decided) {
+func (h *handler) Settle(s *resp.Session, decided []resp.Decided) {
 	if h.onSettle != nil {
 		h.onSettle()
+	}
+	if s.Barrier() {
+		h.early = append(h.early, slices.Clone(decided))
+		return
 	}
 	for i := range decided {
 		decided[i].Lost = h.lost[decided[i].Slot]

@@ -125,6 +125,12 @@ func TestPanicInSettle(t *testing.T) {
 	}
 }
 
+func TestPanicInSettleBeforeDeferredStart(t *testing.T) {
+	c := newClient(t, &handler{onSettle: func() { panic("secret") }})
+	out, status := c.send("DECIDE 1\r\nDEFER a 2\r\nDECIDE 3\r\n")
+	check(t, out, status, "-ERR internal error\r\n", resp.StatusClose)
+}
+
 func TestPanicInReplace(t *testing.T) {
 	h := &handler{lost: map[uint16]bool{3: true}, replace: func(w *resp.Writer) {
 		w.Simple("secret")

@@ -25,8 +25,9 @@ type Handler interface {
 	// s.AfterDeferred. args is never empty, must not be modified and is valid only during the call.
 	Command(s *Session, w *Writer, args [][]byte, now int64)
 	// Settle checks that this node still owns the hash slots on which a batch's replies depend, and
-	// sets Lost for each slot that it does not own. It is called once, just before the replies are
-	// sent.
+	// sets Lost for each slot that it does not own. It is called just before the replies are
+	// sent. If the batch has deferred commands, it is also called before they start, while
+	// s.Barrier reports true. The later call sees the changes that it has then made to decided.
 	Settle(s *Session, decided []Decided)
 	// Replace writes a substitute reply for a command if Settle found that this node has lost the
 	// command's hash slot. It must not call s.Wait or s.Defer.

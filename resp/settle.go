@@ -30,19 +30,24 @@ func (s *Session) Undecided(n int) { s.decided = s.decided[:len(s.decided)-n] }
 // check of slot ownership.
 func (s *Session) dropDecided() { s.decided = s.decided[:s.decidedStart] }
 
+// settleable returns how many Decided records Handler.Settle may check now. The slots of a command
+// that has called Wait are checked only when it replies.
+func (s *Session) settleable() int {
+	if s.pending != nil {
+		return s.decidedStart
+	}
+	return len(s.decided)
+}
+
 // settle ends a batch of commands: it replaces the replies for hash slots that this node no longer
 // owns, makes the output ready to send and returns status. If deferred replies are outstanding, it
-// returns StatusWait instead. A waiting command's slots are checked only when that command replies.
+// returns StatusWait instead.
 func (s *Session) settle(now int64, status Status) Status {
 	if s.Barrier() {
 		s.deferred.awaited = true
 		return StatusWait
 	}
-	n := len(s.decided)
-	if status == StatusWait {
-		n = s.decidedStart
-	}
-	if n > 0 {
+	if n := s.settleable(); n > 0 {
 		waiting := s.src
 		// Treat the whole batch as the running reply, so that a panic in Settle or Replace discards
 		// all its replies instead of sending them unchecked.

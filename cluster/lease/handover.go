@@ -49,7 +49,7 @@ const (
 	ActWait Act = iota
 	// ActClose asks the caller to stop starting requests for the slots.
 	ActClose
-	// ActCopy asks the caller to freeze the slots, so that no reply for them is sent, and then to
+	// ActCopy asks the caller to freeze the slots, so that no decision is confirmed, and then to
 	// send their buckets to the new owner. The caller passes the result to Copied.
 	ActCopy
 	// ActMove asks the caller to propose the Raft entry Move, which changes the slots' owner. The

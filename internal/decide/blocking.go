@@ -116,6 +116,7 @@ func (c *blockingCall) runAdmitted(
 
 // wait starts pending, and reports whether it has woken before ctx ended.
 func (c *blockingCall) wait(ctx context.Context, pending Pending) bool {
+	c.usedSlots.confirmEarly(c.p.e)
 	c.abandoned = pending
 	pending.Start(c.wake)
 	select {

@@ -53,7 +53,6 @@ type ownerPart struct {
 	placement
 	indexes   []int         // the positions of the buckets in m
 	usedSlots usedSlots     // the slot versions used, if this node is the owner
-	confirmed bool          // this node still owned them right after its decision
 	alone     ownerRequests // memory for a request outside the batch
 }
 
@@ -183,7 +182,7 @@ func (part *ownerPart) execute() {
 		return
 	}
 	err := part.e.execute(owner.OpDecide, part.message(), part.sent, part.decisions)
-	part.confirmed = part.e.readLease().stillOwnsAll(part.usedSlots)
+	part.usedSlots.confirmEarly(part.e)
 	part.complete(classify(err, false)) // the store changes nothing if it fails
 }
 
@@ -199,16 +198,10 @@ func (part *ownerPart) useLocalSlots() bool {
 	return true
 }
 
-// leaveToCaller makes the check's Caller confirm the slots of a local part. But if a slot was handed over while the
-// check waited for other owners, the charge has moved with it, and the decision stands like that of any other owner.
+// leaveToCaller makes the check's Caller confirm the slots of a local part.
 func (part *ownerPart) leaveToCaller() {
-	ownership := part.e.cfg.Ownership
 	for _, used := range part.usedSlots {
-		if part.confirmed && !ownership.Holds(used.slot, used.version) && ownership.MayAnswer() {
-			part.e.WaitDurable()
-		} else {
-			part.m.p.caller.Decided(used.slot, used.version)
-		}
+		part.m.p.caller.Decided(used.slot, used.version)
 	}
 }
 

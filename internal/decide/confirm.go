@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"math"
 	"slices"
 
 	"github.com/rlserver/rlserver/limit"
@@ -19,7 +20,7 @@ type Confirmation struct {
 // valid. The caller of a Pipeline calls Confirm once per batch, right before it replies.
 func (e *Engine) Confirm() Confirmation {
 	e.WaitDurable()
-	return e.readLease()
+	return e.ReadLease()
 }
 
 // WaitDurable blocks until all earlier charges are on disk if --sync is always. Otherwise it
@@ -30,14 +31,31 @@ func (e *Engine) WaitDurable() {
 	}
 }
 
-func (e *Engine) readLease() Confirmation {
+// ReadLease is Confirm without the wait for the disk.
+func (e *Engine) ReadLease() Confirmation {
 	return Confirmation{e.cfg.Ownership, e.cfg.Ownership.MayAnswer()}
+}
+
+// anyVersion is the slot version of a result that needs only the lease, because it was confirmed early.
+const anyVersion = math.MaxUint64
+
+// ConfirmEarly is for a result whose reply must wait for other nodes. It returns the version that the caller
+// passes to StillOwns afterwards. If this node owns the slot now, a later handover takes the charge along, so
+// the result outlasts it. A handover gives running requests less time than a node waits for an owner.
+func (c Confirmation) ConfirmEarly(slot uint16, version uint64) uint64 {
+	if c.StillOwns(slot, version) {
+		return anyVersion
+	}
+	return version
 }
 
 // StillOwns reports whether this node has a valid lease and still owns slot at that version. If
 // not, the caller must discard a result decided in that slot, and send the result of AllowLost,
 // CheckLost or SlotLost instead.
 func (c Confirmation) StillOwns(slot uint16, version uint64) bool {
+	if version == anyVersion {
+		return c.leaseValid
+	}
 	return c.leaseValid && c.ownership.Holds(slot, version)
 }
 
@@ -65,6 +83,17 @@ func (s *usedSlots) add(o Ownership, slot uint16) bool {
 		*s = append(*s, usedSlot{slot, version})
 	}
 	return ok
+}
+
+// confirmEarly applies Confirmation.ConfirmEarly to all slots. Their results must be complete.
+func (s usedSlots) confirmEarly(e *Engine) {
+	if len(s) == 0 {
+		return
+	}
+	confirmation := e.ReadLease()
+	for i, used := range s {
+		s[i].version = confirmation.ConfirmEarly(used.slot, used.version)
+	}
 }
 
 // SlotLost counts an unknown outcome and returns ErrSlotLost. That error replaces a result if this

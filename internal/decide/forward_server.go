@@ -51,7 +51,7 @@ func (f *ForwardedCall) UseSlot(slot uint16) bool { return f.usedSlots.add(f.e.c
 // own all slots that they used. Replies that used no slot need no lease. Confirmed does not wait
 // for the disk, so the caller calls Engine.WaitDurable first.
 func (f *ForwardedCall) Confirmed() bool {
-	return len(f.usedSlots) == 0 || f.e.readLease().stillOwnsAll(f.usedSlots)
+	return len(f.usedSlots) == 0 || f.e.ReadLease().stillOwnsAll(f.usedSlots)
 }
 
 // Execute executes a request and appends its reply to b. After an error, nothing was

@@ -214,6 +214,43 @@ func TestOwnSlotMovesWhileAnotherOwnerIsAsked(t *testing.T) {
 	}
 }
 
+// A node's own decision outlasts a handover while its reply waits for another owner, but not the end of the lease.
+func TestOwnDecisionWaitsForAnotherOwner(t *testing.T) {
+	own, other := "RL.ALLOW "+memcluster.KeyOn(0, "k")+" 5 1h", "RL.ALLOW "+memcluster.KeyOn(1, "k")+" 5 1h"
+	const allowed, fallback = "[1 5 4 0 720000]\n", "[0 5 0 100 100]\n"
+	for name, row := range map[string]struct {
+		meanwhile func(*memcluster.Ownership)
+		reply     string
+		hit       string
+	}{
+		"handover":   {func(o *memcluster.Ownership) { o.Version++ }, allowed, "ok 9"},
+		"lost lease": {func(o *memcluster.Ownership) { o.NoLease = true }, fallback, "fallback over 0"},
+	} {
+		asked := func(t *testing.T) *memcluster.Node {
+			t.Helper()
+			c := memcluster.NewPair(t, policy.OnErrorClosed)
+			c.Link = func(m *memcluster.Message) {
+				row.meanwhile(c.Nodes[0].Ownership)
+				m.Deliver()
+			}
+			return c.Nodes[0]
+		}
+		t.Run(name, func(t *testing.T) {
+			if got := asked(t).Send(own, other); got != row.reply+allowed {
+				t.Errorf("before the forwarded command: %s", got)
+			}
+			if got := asked(t).Send(other, own); got != allowed+row.reply {
+				t.Errorf("after the forwarded command: %s", got)
+			}
+			hits := []decide.Hit{hitOn(0, "a", 10, 1), hitOn(1, "b", 10, 1)}
+			err := asked(t).ChargeEach(t.Context(), hits, policy.OnErrorClosed)
+			if got := outcomes(hits); err != nil || got != row.hit+", ok 9" {
+				t.Errorf("Envoy's descriptors: %s, %v", got, err)
+			}
+		})
+	}
+}
+
 func TestLatePrefetchIsUsedOrReturned(t *testing.T) {
 	c := newStockCluster(t, memcluster.Options{}, slowBucket)
 	c.Link = func(m *memcluster.Message) {
