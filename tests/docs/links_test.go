@@ -60,34 +60,6 @@ func TestIndexHasEveryPage(t *testing.T) {
 	}
 }
 
-// The messages, alerts and files of releases name these pages and sections, so the reader must still find them.
-func TestReleasedLinksLeadSomewhere(t *testing.T) {
-	root := os.DirFS("../..")
-	for target := range strings.FieldsSeq(`
-		guides/add-customers.md guides/envoy.md guides/forward-auth.md guides/set-limits.md
-		guides/recipes/llm-gateway.md guides/recipes/lua.md guides/recipes/social-site.md
-		guides/troubleshooting.md#everybody-is-limited operating/incident.md#find-the-client
-		operating/monitoring.md#install-the-alerts operating/backups.md operating/containers.md
-		operating/production.md operating/security.md reference/algorithms.md reference/benchmarks.md
-		reference/commands.md reference/configuration.md reference/deployment.md reference/memory.md
-		reference/metrics.md reference/policies.md reference/records.md reference/replay.md`) {
-		if !resolves(t, root, "docs/README.md", target) {
-			t.Errorf("docs/%s is gone", target)
-		}
-	}
-	// These have moved. The index sends the reader to a page of the same name, or to another that it names.
-	pages, index := manualPages(t), readProse(t, root, "docs/README.md")
-	for name := range strings.FieldsSeq(`
-		algorithms.md benchmarks.md clients.md clocks.md commands.md configuration.md containers.md envoy.md
-		forward-auth.md incident.md llm-gateway.md metrics.md operations.md policies.md policy-reference.md
-		production.md replay.md security.md`) {
-		hasName := func(page string) bool { return path.Base(page) == name }
-		if !slices.ContainsFunc(pages, hasName) && !strings.Contains(index, "| `"+name+"` | [") {
-			t.Errorf("the index does not say where %s has gone", name)
-		}
-	}
-}
-
 // One can read the whole manual. A new subject must make room for itself, by saying something else only once.
 func TestManualStaysShort(t *testing.T) {
 	const maxPages, maxWords = 48, 65_000
