@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/transports"
@@ -47,7 +48,7 @@ func TestNoReplyWithoutLease(t *testing.T) {
 	noError(t, s.ApplyPolicies(t.Context(), strings.NewReader(testPolicies)))
 	var err error
 	s.dispatcher, err = commands.New(commands.Config{
-		Ownership: lease, Buckets: lease, Server: lease, Users: commands.OpenUsers, Policies: s.node.Ops().Policies, PolicyBuckets: lease,
+		Ownership: lease, Buckets: lease, Server: lease, Users: func() *acl.Users { return acl.OpenUsers(commands.ACLCommands()) }, Policies: s.node.Ops().Policies, PolicyBuckets: lease,
 		Clock: s.node.Now, After: func(int64, func()) {}, Bounds: limit.DefaultBounds(), MaxKey: commands.DefaultMaxKey,
 	})
 	noError(t, err)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
 	"github.com/rlserver/rlserver/tests/memcluster"
@@ -151,11 +152,11 @@ func TestDegradedCluster(t *testing.T) {
 
 // CLUSTER GETKEYSINSLOT respects the user's categories and key patterns.
 func TestKeysOfSlot(t *testing.T) {
-	users := commands.OpenUsers()
-	pair, _ := newPairWithMap(t, nil, func(_ int, cfg *commands.Config) { cfg.Users = func() *commands.Users { return users } })
+	users := acl.OpenUsers(commands.ACLCommands())
+	pair, _ := newPairWithMap(t, nil, func(_ int, cfg *commands.Config) { cfg.Users = func() *acl.Users { return users } })
 	connectAs := func(aclText string) {
 		var err error
-		if users, err = commands.ParseACL(strings.NewReader(aclText)); err != nil {
+		if users, err = acl.Parse(commands.ACLCommands(), strings.NewReader(aclText)); err != nil {
 			t.Fatal(err)
 		}
 		pair.Nodes[0].Session = pair.Nodes[0].Connect(2)

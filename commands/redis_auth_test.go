@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/rlserver/rlserver/commands"
 )
 
 // Events.AuthFailed receives the user name and the address of each failed login, but no password.
@@ -15,7 +13,7 @@ func TestAuthFailureIsReported(t *testing.T) {
 	w := newTestNode(t)
 	cfg := w.config()
 	cfg.Events.AuthFailed = func(user, addr string) { failures = append(failures, user+" "+addr) }
-	w.users = commands.PasswordUsers("pw", "")
+	w.users = passwordUsers("pw", "")
 	w.serve(t, cfg)
 	w.send([]byte("AUTH x\r\nAUTH bob pw\r\nHELLO 3 AUTH default x\r\nAUTH \"\" pw\r\nAUTH " + strings.Repeat("n", 99) + " x\r\n"))
 	// A syntax error and two successful logins must not be reported as failed logins.
@@ -30,13 +28,13 @@ func TestAuthFailureIsReported(t *testing.T) {
 // A connection of a revoked user must authenticate again. Other users are not affected.
 func TestRevoked(t *testing.T) {
 	w := newTestNode(t)
-	old := commands.PasswordUsers("old", "root")
+	old := passwordUsers("old", "root")
 	w.users = old
 	c, admin := w.newClient(t, 11), w.newClient(t, 12)
 	c.do("AUTH old", "OK")
 	admin.do("AUTH admin root", "OK")
-	w.users = commands.PasswordUsers("new", "root")
-	old.Revoke(func(name string) bool { return name == commands.UserDefault })
+	w.users = passwordUsers("new", "root")
+	w.users.TakeOver(old)
 	c.do("TTL k", "(error) NOAUTH Authentication required.")
 	admin.do("TTL k", "-2")
 	c.do("AUTH new", "OK")

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/state"
@@ -33,7 +34,7 @@ type testNode struct {
 	policies *memcluster.Policies
 	warnings []string // about policies
 	cluster  *fakeCluster
-	users    *commands.Users
+	users    *acl.Users
 	handler  *commands.Dispatcher
 	limits   resp.Limits
 	session  *resp.Session
@@ -63,7 +64,7 @@ func (w *testNode) advance(nanos int64) {
 func newTestNode(tb testing.TB) *testNode {
 	tb.Helper()
 	w := &testNode{
-		now: start, owner: &fakeOwner{}, server: &fakeServer{}, users: commands.OpenUsers(), limits: resp.DefaultLimits(),
+		now: start, owner: &fakeOwner{}, server: &fakeServer{}, users: acl.OpenUsers(commands.ACLCommands()), limits: resp.DefaultLimits(),
 		policies: &memcluster.Policies{}, cluster: newFakeCluster(),
 	}
 	seed := rand.New(rand.NewPCG(1, 2))
@@ -90,7 +91,7 @@ func (w *testNode) config() commands.Config {
 		Buckets:       memcluster.NewBuckets(w.store),
 		Ownership:     w.owner,
 		Server:        w.server,
-		Users:         func() *commands.Users { return w.users },
+		Users:         func() *acl.Users { return w.users },
 		Clock:         func() int64 { return w.clock.Add(w.took) },
 		After:         func(nanos int64, do func()) { w.timers = append(w.timers, timer{w.now + nanos, do}) },
 		Bounds:        limit.DefaultBounds(),
@@ -278,17 +279,17 @@ func (w *testNode) runDirective(t *testing.T, words []string) {
 	case "took":
 		w.took = duration(t, words[1])
 	case "acl":
-		users, err := commands.ParseACL(strings.NewReader(strings.Join(words[1:], " ")))
+		users, err := acl.Parse(commands.ACLCommands(), strings.NewReader(strings.Join(words[1:], " ")))
 		if err != nil {
 			t.Fatal(err)
 		}
 		w.users = users
 		w.session = w.connect(w.session.ID() + 1)
 	case "password":
-		w.users = commands.PasswordUsers(words[1], words[2])
+		w.users = passwordUsers(words[1], words[2])
 		w.session = w.connect(w.session.ID() + 1)
 	case "open":
-		w.users = commands.OpenUsers()
+		w.users = acl.OpenUsers(commands.ACLCommands())
 		w.session = w.connect(w.session.ID() + 1)
 	case "connect":
 		w.session = w.connect(w.session.ID() + 1)
@@ -313,4 +314,8 @@ func duration(t *testing.T, text string) int64 {
 		t.Fatal(err)
 	}
 	return int64(d)
+}
+
+func passwordUsers(password, adminPassword string) *acl.Users {
+	return acl.PasswordUsers(commands.ACLCommands(), []string{password}, []string{adminPassword})
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 )
 
 // eachRecord visits every command and subcommand of the table.
@@ -23,7 +25,7 @@ func TestRecordsAreComplete(t *testing.T) {
 		GroupDecision, GroupPolicies, groupRecords, GroupNodes, GroupConnection,
 		GroupTransactions, GroupGeneric, GroupServer, GroupCluster, GroupPubSub,
 	}
-	categories := []Category{CategoryDecide, CategoryRead, CategoryAdmin, CategoryConnection, CategoryClients}
+	categories := []acl.Category{acl.CategoryDecide, acl.CategoryRead, acl.CategoryAdmin, acl.CategoryConnection, acl.CategoryClients}
 	eachRecord(func(full string, c *Command) {
 		isSub := strings.Contains(full, "|")
 		for what, wrong := range map[string]bool{
@@ -35,7 +37,7 @@ func TestRecordsAreComplete(t *testing.T) {
 			"nothing to run":                       c.Run == nil && len(c.Sub) == 0,
 			"no reply":                             c.Run != nil && c.Reply == "",
 			"reads and writes":                     c.Flags&FlagWrite != 0 && c.Flags&FlagReadOnly != 0,
-			"writes, but has a read-only category": c.Flags&FlagWrite != 0 && (c.Category == CategoryRead || c.Category == CategoryConnection),
+			"writes, but has a read-only category": c.Flags&FlagWrite != 0 && (c.Category == acl.CategoryRead || c.Category == acl.CategoryConnection),
 			"nested subcommands":                   isSub && len(c.Sub) > 0,
 			"a container with keys":                c.Run == nil && c.Keys.First != 0,
 		} {

@@ -3,11 +3,13 @@ package commands
 import (
 	"strings"
 	"testing"
+
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 )
 
-func usersWith(t *testing.T, rules string) *Users {
+func usersWith(t *testing.T, rules string) *acl.Users {
 	t.Helper()
-	users, err := ParseACL(strings.NewReader("user default on nopass " + rules))
+	users, err := acl.Parse(ACLCommands(), strings.NewReader("user default on nopass "+rules))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,11 +21,11 @@ func keepsRights(t *testing.T, before, after string) bool {
 	t.Helper()
 	old := usersWith(t, before)
 	usersWith(t, after).TakeOver(old)
-	return old.Initial().current() != nil
+	return old.Initial().Current() != nil
 }
 
 func TestCommandRules(t *testing.T) {
-	all := aclCommands()
+	all := ACLCommands()
 	for _, test := range []struct{ rules, listed, runs, lacks string }{
 		{"+@decide", "+@decide", "rl.refund", "rl.reset"},
 		{"+@decide -rl.refund", "+@decide -rl.refund", "rl.check rl.allow", "rl.refund"},
@@ -49,7 +51,7 @@ func TestCommandRules(t *testing.T) {
 		}
 		for want, names := range map[bool]string{true: test.runs, false: test.lacks} {
 			for name := range strings.FieldsSeq(names) {
-				if user.rights().MayRun(name, all[name].Categories) != want {
+				if user.MayRun(name, all[name].Categories) != want {
 					t.Errorf("%s: runs %s: %v", test.rules, name, !want)
 				}
 			}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 	"github.com/rlserver/rlserver/resp"
 )
 
@@ -34,10 +35,10 @@ func TestTakeOver(t *testing.T) {
 		start + " nopass|" + start + " nopass +@read":          true,
 		start + "|" + start + " nopass|a on >q ~* +@all +@all": false,
 	} {
-		var users *Users
+		var users *acl.Users
 		var client resp.ClientInfo
 		for line := range strings.SplitSeq(lines, "|") {
-			next, err := ParseACL(strings.NewReader("user " + line))
+			next, err := acl.Parse(ACLCommands(), strings.NewReader("user "+line))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -6,24 +6,26 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 )
 
 func TestPasswordUsers(t *testing.T) {
 	for _, test := range []struct {
 		name                string
-		users               *Users
+		users               *acl.Users
 		user, password      string
 		ok, decides, admins bool
 	}{
-		{"open", OpenUsers(), "default", "whatever", true, true, true},
-		{"right password", PasswordUsers("pw", "root"), "default", "pw", true, true, false},
-		{"wrong password", PasswordUsers("pw", "root"), "default", "root", false, false, false},
-		{"empty password", PasswordUsers("pw", "root"), "default", "", false, false, false},
-		{"admin", PasswordUsers("pw", "root"), "admin", "root", true, true, true},
-		{"admin with the application's password", PasswordUsers("pw", "root"), "admin", "pw", false, false, false},
-		{"admin where none is configured", PasswordUsers("pw", ""), "admin", "", false, false, false},
-		{"nobody", PasswordUsers("pw", "root"), "nobody", "pw", false, false, false},
-		{"default stays open beside an admin password", PasswordUsers("", "root"), "default", "", true, true, false},
+		{"open", acl.OpenUsers(ACLCommands()), "default", "whatever", true, true, true},
+		{"right password", passwordUsers("pw", "root"), "default", "pw", true, true, false},
+		{"wrong password", passwordUsers("pw", "root"), "default", "root", false, false, false},
+		{"empty password", passwordUsers("pw", "root"), "default", "", false, false, false},
+		{"admin", passwordUsers("pw", "root"), "admin", "root", true, true, true},
+		{"admin with the application's password", passwordUsers("pw", "root"), "admin", "pw", false, false, false},
+		{"admin where none is configured", passwordUsers("pw", ""), "admin", "", false, false, false},
+		{"nobody", passwordUsers("pw", "root"), "nobody", "pw", false, false, false},
+		{"default stays open beside an admin password", passwordUsers("", "root"), "default", "", true, true, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			user, ok := test.users.Authenticate([]byte(test.user), []byte(test.password))
@@ -33,18 +35,18 @@ func TestPasswordUsers(t *testing.T) {
 			if !ok {
 				return
 			}
-			if user.Runs(CategoryDecide) != test.decides || user.Runs(CategoryAdmin) != test.admins {
-				t.Errorf("decides %v, admins %v", user.Runs(CategoryDecide), user.Runs(CategoryAdmin))
+			if user.Runs(acl.CategoryDecide) != test.decides || user.Runs(acl.CategoryAdmin) != test.admins {
+				t.Errorf("decides %v, admins %v", user.Runs(acl.CategoryDecide), user.Runs(acl.CategoryAdmin))
 			}
 		})
 	}
 }
 
 func TestProtected(t *testing.T) {
-	if OpenUsers().Protected() || PasswordUsers("", "root").Protected() {
+	if acl.OpenUsers(ACLCommands()).Protected() || passwordUsers("", "root").Protected() {
 		t.Error("protected without a password")
 	}
-	if !PasswordUsers("pw", "").Protected() {
+	if !passwordUsers("pw", "").Protected() {
 		t.Error("not protected by a password")
 	}
 }
@@ -57,7 +59,7 @@ user gone off >secret ~* +@all
 `
 
 func TestParseACL(t *testing.T) {
-	users, err := ParseACL(strings.NewReader(aclText))
+	users, err := acl.Parse(ACLCommands(), strings.NewReader(aclText))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,11 +70,11 @@ func TestParseACL(t *testing.T) {
 	if !gateway.Reaches([]byte("user:1")) || !gateway.Reaches([]byte("ip:1")) || gateway.Reaches([]byte("other")) {
 		t.Error("key patterns")
 	}
-	if !gateway.Runs(CategoryDecide) || gateway.Runs(CategoryRead) || gateway.Runs(CategoryAdmin) || !gateway.Runs(CategoryConnection) {
+	if !gateway.Runs(acl.CategoryDecide) || gateway.Runs(acl.CategoryRead) || gateway.Runs(acl.CategoryAdmin) || !gateway.Runs(acl.CategoryConnection) {
 		t.Error("categories")
 	}
 	ops, ok := users.Authenticate([]byte("ops"), []byte("secret"))
-	if !ok || ops.Runs(CategoryDecide) || !ops.Runs(CategoryAdmin) || !ops.Reaches([]byte("x")) {
+	if !ok || ops.Runs(acl.CategoryDecide) || !ops.Runs(acl.CategoryAdmin) || !ops.Reaches([]byte("x")) {
 		t.Error("ops", ok)
 	}
 	if _, ok := users.Authenticate([]byte("gone"), []byte("secret")); ok {
@@ -108,13 +110,13 @@ func TestWhoManagesRecords(t *testing.T) {
 		{"+@clients -@clients", "", false},
 		{"+@clients -@all", "", false},
 	} {
-		users, err := ParseACL(strings.NewReader("user default on nopass " + test.rules))
+		users, err := acl.Parse(ACLCommands(), strings.NewReader("user default on nopass "+test.rules))
 		if err != nil {
 			t.Fatal(err)
 		}
 		user := users.Initial()
-		if user.Runs(CategoryClients) != test.manages || user.String() != "user default on nopass"+test.listed {
-			t.Errorf("%s: manages records: %v, listed as %q", test.rules, user.Runs(CategoryClients), user)
+		if user.Runs(acl.CategoryClients) != test.manages || user.String() != "user default on nopass"+test.listed {
+			t.Errorf("%s: manages records: %v, listed as %q", test.rules, user.Runs(acl.CategoryClients), user)
 		}
 	}
 }
@@ -139,12 +141,16 @@ func TestParseACLErrors(t *testing.T) {
 		"user a on nopass >" + " ~":       "user a: word 3: the password has no value",
 		"\n\n# c\nuser a on >x\nuser b x": "line 5: user b: word 1:",
 	} {
-		_, err := ParseACL(strings.NewReader(text))
-		if !errors.Is(err, ErrACL) || !strings.Contains(err.Error(), want) {
+		_, err := acl.Parse(ACLCommands(), strings.NewReader(text))
+		if !errors.Is(err, acl.ErrACL) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)
 		}
 		if err != nil && strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: the error repeats what may be a secret: %v", text, err)
 		}
 	}
+}
+
+func passwordUsers(password, adminPassword string) *acl.Users {
+	return acl.PasswordUsers(ACLCommands(), []string{password}, []string{adminPassword})
 }

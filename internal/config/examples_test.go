@@ -10,12 +10,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 func TestDocumentedACL(t *testing.T) {
 	examples := servertest.PageBlocks(t, "docs/operating/security.md", "acl")
-	users, err := commands.ParseACL(strings.NewReader(strings.Join(examples, "")))
+	users, err := acl.Parse(commands.ACLCommands(), strings.NewReader(strings.Join(examples, "")))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/entrance/acl"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
@@ -85,7 +84,7 @@ func TestReloadRefusesAValueWithTwoRoles(t *testing.T) {
 func TestSpellingsOfAPasswordAreNoSpares(t *testing.T) {
 	c := mustParse(t, "--password-file", servertest.WriteFile(t, "password", "\ufeffnew\nalso-accept old\n"))
 	for password, want := range map[string]bool{"new": false, "\ufeffnew": false, "old": true, "\ufeffold": true} {
-		user, ok := (*acl.Users)(c.userList.users).Authenticate([]byte("default"), []byte(password))
+		user, ok := c.userList.users.Authenticate([]byte("default"), []byte(password))
 		if !ok || user.UsedSpare() != want {
 			t.Errorf("%q: accepted: %t, spare: %t", password, ok, user.UsedSpare())
 		}
@@ -155,7 +154,7 @@ func TestReloadWarnsOfAComment(t *testing.T) {
 	if err := errors.Join(err, users.Reload()); err != nil || len(warnings) != 1 || len(users.Warnings()) != 1 {
 		t.Errorf("got %q and %q, %v", warnings, users.Warnings(), err)
 	}
-	if _, ok := (*acl.Users)(users.Current()).Authenticate([]byte("default"), []byte("hunter2 # since January")); !ok {
+	if _, ok := users.Current().Authenticate([]byte("default"), []byte("hunter2 # since January")); !ok {
 		t.Error("the whole line is not the password")
 	}
 }

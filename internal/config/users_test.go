@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/entrance/acl"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
@@ -60,7 +59,7 @@ func TestReloadOfPasswordsAndACLFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	users := NewUsers(cfg)
-	loggedIn, _ := (*acl.Users)(users.Current()).Authenticate([]byte("default"), []byte("app"))
+	loggedIn, _ := users.Current().Authenticate([]byte("default"), []byte("app"))
 
 	servertest.ReplaceFile(t, file, []byte("user default on nopass ~* +@all"))
 	if err := users.Reload(); err == nil || logins(users) != "default:app proxy:change-me" {

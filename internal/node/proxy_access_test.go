@@ -8,28 +8,29 @@ import (
 
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/entrance/access"
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 )
 
 func TestBasicAuth(t *testing.T) {
-	acl := func(text string) *commands.Users {
-		users, err := commands.ParseACL(strings.NewReader(text + "user app on >pass:word ~mine:* +@decide\nuser viewer on >pass:word ~* +@read\n"))
+	parse := func(text string) *acl.Users {
+		users, err := acl.Parse(commands.ACLCommands(), strings.NewReader(text+"user app on >pass:word ~mine:* +@decide\nuser viewer on >pass:word ~* +@read\n"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		return users
 	}
 	basic := func(pair string) string { return "Basic " + base64.StdEncoding.EncodeToString([]byte(pair)) }
-	closed, readable, password := acl(""), acl("user default on nopass ~* +@read\n"), commands.PasswordUsers("pass:word", "")
-	ruled := acl("user default on nopass ~* +@decide -rl.refund\n")
+	closed, readable, password := parse(""), parse("user default on nopass ~* +@read\n"), passwordUsers("pass:word", "")
+	ruled := parse("user default on nopass ~* +@decide -rl.refund\n")
 	for _, test := range []struct {
 		name, header string
-		users        *commands.Users
+		users        *acl.Users
 		want         error
 		anyKey       bool
 		logged       string // the user of the failed login
 	}{
-		{name: "open", users: commands.OpenUsers(), anyKey: true},
-		{name: "open ignores the header", header: basic("x:y"), users: commands.OpenUsers(), anyKey: true},
+		{name: "open", users: acl.OpenUsers(commands.ACLCommands()), anyKey: true},
+		{name: "open ignores the header", header: basic("x:y"), users: acl.OpenUsers(commands.ACLCommands()), anyKey: true},
 		{name: "password", header: basic("default:pass:word"), users: password, anyKey: true},
 		{name: "no name", header: basic(":pass:word"), users: password, anyKey: true},
 		{name: "scheme in any case", header: "bASIC" + basic("app:pass:word")[5:], users: closed},
@@ -48,7 +49,7 @@ func TestBasicAuth(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			logged, succeeded := "", false
 			user, err := basicAuth{
-				users:     func() *commands.Users { return test.users },
+				users:     func() *acl.Users { return test.users },
 				succeeded: func(func() string) { succeeded = true },
 				failed:    func(user, _ string) { logged = user },
 			}.check(test.header, func() string { return "127.0.0.1:1" })

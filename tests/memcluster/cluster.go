@@ -9,6 +9,7 @@ import (
 
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 	"github.com/rlserver/rlserver/internal/ops/buckets"
 	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
@@ -141,7 +142,7 @@ func (c *Cluster) level() uint64 {
 }
 
 func (n *Node) config(policies *Policies) commands.Config {
-	o, users := &n.cluster.options, commands.OpenUsers()
+	o, users := &n.cluster.options, acl.OpenUsers(commands.ACLCommands())
 	cfg := commands.Config{
 		Buckets:       NewBuckets(n.Store),
 		PolicyBuckets: NewBuckets(n.Store),
@@ -149,7 +150,7 @@ func (n *Node) config(policies *Policies) commands.Config {
 		Policies:      policies,
 		Records:       policies,
 		Server:        server{},
-		Users:         func() *commands.Users { return users },
+		Users:         func() *acl.Users { return users },
 		Clock:         n.cluster.Now,
 		After:         n.cluster.After,
 		Bounds:        limit.DefaultBounds(),

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/entrance/acl"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp"
@@ -120,7 +121,7 @@ func newNode(t *testing.T, owner *node) *node {
 		Policies:      policies{view: new(policy.View).Set(rule)},
 		Ownership:     n,
 		Server:        struct{ commands.Server }{},
-		Users:         commands.OpenUsers,
+		Users:         func() *acl.Users { return acl.OpenUsers(commands.ACLCommands()) },
 		Clock:         func() int64 { return now },
 		After:         func(int64, func()) {},
 		Bounds:        limit.DefaultBounds(),

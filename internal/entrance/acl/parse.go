@@ -14,7 +14,16 @@ import (
 	"github.com/rlserver/rlserver/internal/base/input"
 )
 
-// Parse reads an ACL file, as commands.ParseACL describes it.
+// Parse reads an ACL file in the format of Redis, with one user per line:
+//
+//	user gateway on >secret ~user:* ~ip:* +@decide -rl.refund
+//	user ops on #<SHA-256 of the password in hex> ~* +@all
+//
+// The rules are on, off, nopass, >password, #digest, ~pattern, allkeys, +@category, -@category,
+// allcommands, nocommands, +command and -command. They apply from left to right.
+// The categories are decide, read, clients, admin and all; admin includes clients. A user starts
+// disabled, without passwords, keys and categories. Without a line for `default`, every client must
+// authenticate. The error lists every invalid line.
 func Parse(known Commands, r io.Reader) (*Users, error) {
 	set := userSet()
 	file, err := input.Read(r, "the ACL")
