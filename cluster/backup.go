@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-
-	"github.com/rlserver/rlserver/raftfsm"
 )
 
 // Backups carries the steps of a backup or restore to the members that own the slots. They use the
@@ -17,11 +15,6 @@ func (n *Node) Backups() Backups { return Backups{n} }
 
 // Serve sets the function that answers the requests of Call, also those of this node. It may block.
 func (b Backups) Serve(answer func(request []byte) ([]byte, error)) { b.n.backups.Store(&answer) }
-
-// Check returns an error if a member's release is too old to answer, or to hold what a backup may have.
-func (b Backups) Check() error {
-	return b.n.raft.View().CheckMembers(raftfsm.CallerLevel, "backup and restore")
-}
 
 // Owner returns the ID of the node that owns a slot, or "" if it has no owner.
 func (b Backups) Owner(slot uint16) string {

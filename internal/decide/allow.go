@@ -9,8 +9,8 @@ import (
 // Pending if the decision has to wait for the node that owns the key. It does not retain key.
 func (p *Pipeline) Allow(key []byte, spec limit.Spec, req limit.Request, now int64) (*Result, Pending, error) {
 	if req.ID != 0 || spec.Algorithm == limit.Concurrency {
-		if err := p.e.checkAllowID(spec.Algorithm, &req); err != nil {
-			return nil, nil, err
+		if err := spec.Algorithm.Check(req); err != nil {
+			return nil, nil, &kindError{ErrInvalid, err}
 		}
 	}
 	slot := p.e.cfg.Ownership.Slot(key)

@@ -27,10 +27,12 @@ type Backup struct{ Members }
 
 // Members reaches the owners of slots; see cluster.Backups.
 type Members interface {
-	Check() error
 	Owner(slot uint16) (id string)
 	Call(ctx context.Context, id string, request []byte) (reply []byte, err error)
 }
+
+// Check implements backup.Cluster. Every member can back up and restore.
+func (Backup) Check() error { return nil }
 
 // Checked returns a Backup whose steps are repeated, and then fail, while check returns an error.
 func (b Backup) Checked(check func() error) backup.Cluster {

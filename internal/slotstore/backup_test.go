@@ -34,8 +34,6 @@ func newTestMembers(t *testing.T, memory int64) *testMembers {
 	return m
 }
 
-func (*testMembers) Check() error { return nil }
-
 func (m *testMembers) Owner(slot uint16) string {
 	if id, moved := m.moved[slot]; moved {
 		return id
