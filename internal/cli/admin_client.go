@@ -34,7 +34,7 @@ type adminClient struct {
 	urls         []*url.URL // --url
 	server       *url.URL   // the one in use; see choose
 	passwordFrom string     // its flag or variable, for messages
-	passwords    []string   // the forms to try; without any, requests carry no credentials
+	password     string     // without one, requests carry no credentials
 	http         *http.Client
 	call         *call
 	rights       string // what the user needs, for messages
@@ -164,7 +164,7 @@ func (r *adminClient) parseURL(text string) (*url.URL, error) {
 }
 
 func (r *adminClient) sendsPasswordAway(to *url.URL) bool {
-	return len(r.passwords) > 0 && !onThisMachine(to.Hostname())
+	return r.password != "" && !onThisMachine(to.Hostname())
 }
 
 // passwordVariable returns the name of the environment variable with the password: that of the subcommands
@@ -188,13 +188,11 @@ func (r *adminClient) readPasswordFile(c *call) (string, error) {
 func (r *adminClient) readPassword() (err error) {
 	variable := r.call.passwordVariable(adminPasswordVariable)
 	if r.passwordFile != "" {
-		r.passwords = make([]string, 1)
-		r.passwords[0], err = r.readPasswordFile(r.call)
+		r.password, err = r.readPasswordFile(r.call)
 		r.passwordFrom = "--password-file"
 	} else if text := r.call.getenv(variable); text != "" {
-		r.passwords = config.PasswordForms(text)
+		r.password, err = config.ParsePassword(text, variable)
 		r.passwordFrom = variable
-		err = config.CheckSecret(r.passwords[0], variable)
 	}
 	if err != nil {
 		return err
@@ -202,7 +200,7 @@ func (r *adminClient) readPassword() (err error) {
 	if r.user == "" || strings.Contains(r.user, ":") {
 		return fmt.Errorf("--user must be a name without a colon, got %q", r.user)
 	}
-	if r.call.isGiven("user") && len(r.passwords) == 0 {
+	if r.call.isGiven("user") && r.password == "" {
 		return fmt.Errorf("--user needs a password: --password-file, or %s in the environment", config.CommandPasswordVariable)
 	}
 	return nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"time"
 
@@ -42,6 +41,7 @@ type blockFlags struct {
 
 	body       adminapi.BlockRequest
 	from, name string
+	encoding   input.Encoding
 }
 
 // register adds the flags. what is the thing that the command stores.
@@ -54,6 +54,7 @@ func (f *blockFlags) register(c *call, what string) {
 	c.flags.StringVar(&f.name, "name", "", "`name` of the list (default: the file's name without its extension)")
 	c.flags.Func("select", "a `part` of a JSON file: a key such as hooks, or a field such as service=S3,EC2; "+
 		"if repeated, an entry needs one value of each field", f.Selected.Add)
+	c.encodingFlag(&f.encoding, "the list")
 	c.boolFlag(&f.AllowWide, "allow-wide", "accept a list that looks too wide, as with 203.0.113.0/2")
 	c.boolFlag(&f.body.DryRun, "dry-run", "check the list and count its changes, but change nothing")
 }
@@ -88,8 +89,11 @@ func (f *blockFlags) send(ctx context.Context, c *call, path string, about admin
 	if f.body.Shorten && f.body.For == "" {
 		return fmt.Errorf("--shorten needs --for; to end it at once, use rlserver un%s", f.Verb())
 	}
+	if f.from == "" && c.isSet("encoding") {
+		return errors.New("--encoding needs --from FILE")
+	}
 	if f.from != "" {
-		if f.body.Addresses, err = c.loadBlocklist(f.from, f.Options); err != nil {
+		if f.body.Addresses, err = c.loadBlocklist(f.from, f.encoding, f.Options); err != nil {
 			return fmt.Errorf("%w\nNothing was changed", err)
 		}
 		if !c.json {
@@ -116,10 +120,7 @@ func (f *blockFlags) send(ctx context.Context, c *call, path string, about admin
 		return c.act(ctx, q)
 	}
 	if len(f.body.Addresses) >= policy.MinPacked {
-		// A server before 0.4.0 refuses the packed list as a bad address.
-		if err := post(f.packed()); !hasStatus(err, http.StatusBadRequest) {
-			return err
-		}
+		return post(f.packed())
 	}
 	return post(f.body)
 }

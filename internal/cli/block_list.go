@@ -3,6 +3,9 @@ package cli
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"io"
+	"os"
 	"path/filepath"
 	"regexp"
 
@@ -32,13 +35,32 @@ func listName(from, name string) (string, error) {
 	return notInListName.ReplaceAllString(cmp.Or(fileSuffix.ReplaceAllString(base, ""), base), "-"), nil
 }
 
-// loadBlocklist returns the addresses and ranges in the file at path, or in standard input for -.
+// readList returns the text of the file at path, or of standard input for -, and a name for messages.
 // The file may be packed with gzip.
-func (c *call) loadBlocklist(path string, o listfile.Options) ([]string, error) {
-	name, file, err := readArgumentUpTo(path, c.Stdin, adminapi.MaxListBytes)
-	if input.IsGzip(file.Raw) { // then err only says that the packed bytes are no text
-		file, err = input.Unpack(file.Raw, name, adminapi.MaxListBytes)
+func (c *call) readList(path string, encoding input.Encoding) (name string, _ input.File, _ error) {
+	name, source := "standard input", c.Stdin
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return "", input.File{}, err
+		}
+		defer f.Close() //nolint:errcheck // it was only read
+		name, source = path, f
 	}
+	unpacked, err := input.Unpack(source)
+	if err != nil {
+		return "", input.File{}, fmt.Errorf("%s cannot be read: %w", name, err)
+	}
+	file, err := encoding.ReadUpTo(unpacked, name, adminapi.MaxListBytes)
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		err = errors.New(name + " ends in the middle of its gzip data; download it again")
+	}
+	return name, file, err
+}
+
+// loadBlocklist returns the addresses and ranges in the list at path.
+func (c *call) loadBlocklist(path string, encoding input.Encoding, o listfile.Options) ([]string, error) {
+	name, file, err := c.readList(path, encoding)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/format/listfile"
 )
@@ -40,13 +41,13 @@ func TestPackedLists(t *testing.T) {
 		{file: whole + packed("198.51.100.0/24\r\n2001:db8::/32"), want: "192.0.2.7 198.51.100.0/24 2001:db8::/32"},
 		{file: packed(awsRanges), want: "192.0.2.7 198.51.100.0/24 2001:db8::/32"},
 		{file: whole[:len(whole)-3], refusal: "standard input ends in the middle of its gzip data"},
-		{file: whole + "192.0.2.8", refusal: "other data follows"},
-		{file: packed(strings.Repeat("\n", adminapi.MaxListBytes+1)), refusal: "(unpacked) is longer than"},
+		{file: whole + "198.51.100.8", refusal: "gzip: invalid header"},
+		{file: packed(strings.Repeat("\n", adminapi.MaxListBytes+1)), refusal: "standard input is longer than"},
 		{file: packed("192.0.2.7\nx y"), refusal: "standard input: line 2: "},
 	} {
 		var stderr strings.Builder
 		c := call{Process: Process{Stdin: strings.NewReader(test.file), Stderr: &stderr}}
-		all, err := c.loadBlocklist("-", listfile.Options{})
+		all, err := c.loadBlocklist("-", input.Encoding{}, listfile.Options{})
 		refused := err != nil && strings.Contains(err.Error(), test.refusal)
 		if got := strings.Join(all, " "); got != test.want || refused != (test.refusal != "") || stderr.Len() > 0 {
 			t.Errorf("got %q, %v, and the warnings %q; want %s%s", got, err, &stderr, test.want, test.refusal)

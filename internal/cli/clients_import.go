@@ -87,6 +87,7 @@ func importClients(c *call) action {
 		"with only one meaning)", im.options.SetDateOrder)
 	c.flags.Func("policy-zone", "the policies' `zone`, if they have several, do not exist yet, or the user may not "+
 		"read them", im.setZone)
+	c.encodingFlag(&im.options.Encoding, "the file")
 	return im.run
 }
 

@@ -91,7 +91,7 @@ func (f *recordFlags) change(name string, stdin io.Reader) (c policy.RecordChang
 		}
 		c.Attrs[attr] = value
 	}
-	if c.AddKeys, err = hashKeyFiles("--add-key-file", f.addFiles, stdin); err != nil {
+	if c.AddKeys, err = hashKeyFiles(addKeyFlag, f.addFiles, stdin); err != nil {
 		return c, err
 	}
 	if c.DelKeys, err = hashKeyFiles("--revoke-key-file", f.revokeFiles, stdin); err != nil {
@@ -100,11 +100,16 @@ func (f *recordFlags) change(name string, stdin io.Reader) (c policy.RecordChang
 	return c, c.Check()
 }
 
+const addKeyFlag = "--add-key-file"
+
 func hashKeyFiles(flag string, paths []string, stdin io.Reader) (hashes []policy.KeyHash, _ error) {
 	for _, path := range paths {
 		key, err := readKey(flag, path, stdin)
 		if err != nil {
 			return nil, err
+		}
+		if err := input.CheckSecretLine(key); err != nil && flag == addKeyFlag { // any stored key can be revoked
+			return nil, fmt.Errorf("%s: %s: line 1: %w", flag, path, err)
 		}
 		hash, err := policy.HashKey([]byte(key))
 		if err != nil {

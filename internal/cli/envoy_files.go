@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -57,6 +58,9 @@ func readDomainFiles(paths []string, stdin io.Reader) (files []domainFile, err e
 		case f.unusable != "":
 		case f.optional:
 			if err := f.readOptional(); err != nil {
+				if !f.optional {
+					return nil, err
+				}
 				f.text, f.unusable = "", err.Error()
 			}
 		default:
@@ -71,9 +75,12 @@ func readDomainFiles(paths []string, stdin io.Reader) (files []domainFile, err e
 func (f *domainFile) read(stdin io.Reader) error {
 	name, file, err := readArgument(f.name, stdin)
 	if err != nil {
+		if domainWords.Match(bytes.ReplaceAll(file.Raw, []byte{0}, nil)) {
+			f.optional = false // to skip a domain in another encoding would delete it
+		}
 		return err
 	}
-	text, err := yamldoc.Normalize(file.Raw)
+	text, err := yamldoc.Normalize(file.Text)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}

@@ -105,7 +105,7 @@ func TestEnvoyApplyAndExport(t *testing.T) {
 		"1.yml":  "\ufeffdomain: shop\r\n---\r\n# unused\r\n",
 		"2.yaml": `{"domain": "blog"}`,
 		"3.yaml": string(wide),
-		"4.yaml": "# caf\xe9\ndomain: wiki\n",
+		"4.yaml": "# caf\ufffd\ndomain: wiki\n",
 		"README": "not YAML: [",
 	})
 	writeTree(t, dir, map[string]string{".draft.yaml": "[", "old.yaml/a.yaml": "["})

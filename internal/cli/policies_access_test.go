@@ -44,19 +44,14 @@ func TestPolicyPasswords(t *testing.T) {
 }
 
 func TestPasswordVariableFromCRLFFile(t *testing.T) {
-	for _, known := range []string{"a", "a\r"} {
-		h := hostPolicies(t, nil, func(user, password string) admin.Visitor {
-			if password != known {
-				return twoUsers(user, "wrong")
-			}
-			return twoUsers(user, "a")
-		})
-		apply := func(password string) outcome {
-			return runPolicyWords(t, map[string]string{adminPasswordVariable: password}, document("a 1"), "apply", "-", "--url", h.url)
-		}
-		apply("a\r").expect(t, 0, "1 added", "")
-		apply("b\r").expect(t, 1, "", "rejects user")
+	h := hostPolicies(t, nil, twoUsers)
+	apply := func(password string) outcome {
+		variables := map[string]string{adminPasswordVariable: password}
+		return runPolicyWords(t, variables, document("a 1"), "apply", "-", "--url", h.url)
 	}
+	apply("a\r").expect(t, 0, "1 added", "")
+	apply("b\r").expect(t, 1, "", "rejects user")
+	apply("${PASSWORD}\r").expect(t, 1, "", adminPasswordVariable+": a variable or placeholder stands")
 }
 
 // Every local interface address counts as this machine, so a password may be sent to it without

@@ -83,17 +83,19 @@ func readPolicyFile(name string, stdin io.Reader, bounds limit.Bounds) (policyFi
 
 // readArgument reads the file at path, or stdin if path is -. It also returns a name for messages.
 func readArgument(path string, stdin io.Reader) (name string, file input.File, err error) {
-	return readArgumentUpTo(path, stdin, input.MaxFile)
-}
-
-func readArgumentUpTo(path string, stdin io.Reader, most int) (name string, file input.File, err error) {
 	if path == "-" {
 		name = "standard input"
-		file, err = input.ReadUpTo(stdin, name, most)
+		file, err = input.Read(stdin, name)
 		return name, file, err
 	}
-	file, err = input.ReadFileUpTo(path, most)
+	file, err = input.ReadFile(path)
 	return path, file, err
+}
+
+// encodingFlag adds --encoding. of names the files to which it applies.
+func (c *call) encodingFlag(encoding *input.Encoding, of string) {
+	c.flags.Func("encoding", "`name` of the encoding of "+of+", such as windows-1250 "+
+		"(default: UTF-8, or UTF-16 with a byte order mark)", encoding.Set)
 }
 
 // printWarnings prints the file's warnings, and then those of the server that differ from them.

@@ -59,26 +59,23 @@ func (c *call) dialRedis(ctx context.Context, addr string, secure bool) (*redisC
 
 func (r *redisClient) login(ctx context.Context, c *call) (err error) {
 	variable := c.passwordVariable(defaultPasswordVariable)
-	passwords := config.PasswordForms(c.getenv(variable))
+	var password string
 	if c.server.passwordFile != "" {
-		password, err := c.server.readPasswordFile(c)
-		if err != nil {
-			return err
-		}
-		passwords = []string{password}
+		password, err = c.server.readPasswordFile(c)
+	} else if text := c.getenv(variable); text != "" {
+		password, err = config.ParsePassword(text, variable)
+	}
+	if err != nil {
+		return err
 	}
 	user := "default"
 	ownVariable := variable == config.CommandPasswordVariable && c.server.passwordFile == "" || c.fromVariable("password-file")
 	if (c.isGiven("user") || ownVariable) && c.server.user != "" {
 		user = c.server.user
-	} else if passwords[0] == "" {
+	} else if password == "" {
 		return nil
 	}
-	for _, password := range passwords {
-		if _, err = r.do(ctx, "AUTH", user, password); !errors.As(err, new(redisError)) {
-			break
-		}
-	}
+	_, err = r.do(ctx, "AUTH", user, password)
 	return err
 }
 

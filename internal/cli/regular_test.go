@@ -65,7 +65,7 @@ func TestURLWithoutScheme(t *testing.T) {
 		{"node1:port", "", ""},
 		{":8379", "", ""},
 	} {
-		r := adminClient{passwords: strings.Fields(test.password)}
+		r := adminClient{password: test.password}
 		got, err := r.parseURL(test.text)
 		if (err != nil) != (test.want == "") || err == nil && got.String() != test.want {
 			t.Errorf("%+v: got %v, %v", test, got, err)

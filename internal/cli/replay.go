@@ -75,6 +75,7 @@ func replayLogs(base *call) action {
 	fs.Func("log-format",
 		"read all logs by this `text` of nginx's log_format, bare or the whole directive", o.LogFormat.Set)
 	fs.Func("trusted", "the `ranges` of load balancers whose X-Forwarded-For counts, such as 10.0.0.0/8,::1", c.trust)
+	c.encodingFlag(&o.Encoding, "the logs and of --clients")
 	fs.StringVar(&c.pathMode, "paths", "loose", "the `mode` of matching paths, as in forward-auth: loose or exact")
 	config.IntVar(fs, &o.Top, "top", 10, "list this `number` of clients and endpoints")
 	return c.run
@@ -153,7 +154,9 @@ func (c *replayCommand) readClients() error {
 	if c.clients == "" {
 		return nil
 	}
-	name, file, err := c.readRecordFile(c.clients, inZoneOf(c.options.Policies))
+	options := inZoneOf(c.options.Policies)
+	options.Encoding = c.options.Encoding
+	name, file, err := c.readRecordFile(c.clients, options)
 	if err != nil {
 		return err
 	}

@@ -95,10 +95,13 @@ func (s *subjectFlags) withKey(q request, stdin io.Reader) (_ request, err error
 	return q, err
 }
 
-// readKey returns the API key in the file that a flag names. No error names the file, because the key itself
-// may be in its place.
+// readKey returns the API key in the file that a flag names. No error names a file that cannot be read, because
+// the key itself may be in its place.
 func readKey(flag, path string, stdin io.Reader) (key string, err error) {
 	_, file, err := readArgument(path, stdin)
+	if _, wasRead := errors.AsType[*input.EncodingError](err); wasRead {
+		return "", fmt.Errorf("%s: %w", flag, err)
+	}
 	if err != nil {
 		return "", fmt.Errorf("%s cannot be read; want the name of a text file, or - for standard input", flag)
 	}

@@ -45,7 +45,7 @@ func TestVerifySendsTheSiteOnlyItsOwnLogin(t *testing.T) {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got = r }))
 	defer server.Close()
 	c := &call{Process: Process{dialSite: dialAsVisitor}, words: []string{server.URL + "/a?b=c"}}
-	c.server.timeout, c.server.passwords = time.Minute, []string{"of the nodes"}
+	c.server.timeout, c.server.password = time.Minute, "of the nodes"
 	options := siteOptions{headers: []string{"host: example.com", "X-Api-Key:  key "}}
 	get := func() error {
 		s, err := options.open(c, "marker")

@@ -123,12 +123,12 @@ func TestSettingValues(t *testing.T) {
 
 func TestConfigLines(t *testing.T) {
 	for line, want := range map[string]string{
-		"max-memory\t64mb\t# tabs":      "64mb",
-		`max-memory "64mb"`:             "64mb",
-		`node-name 'it\'s # a' # "b"`:   "it's # a",
-		`node-name "a\x41\"\\" # "b"`:   `aA"\`,
-		"huge-pages # stands alone":     "true",
-		"node-name\ta#b # Latin-1 \xe4": "a#b",
+		"max-memory\t64mb\t# tabs":    "64mb",
+		`max-memory "64mb"`:           "64mb",
+		`node-name 'it\'s # a' # "b"`: "it's # a",
+		`node-name "a\x41\"\\" # "b"`: `aA"\`,
+		"huge-pages # stands alone":   "true",
+		"node-name\ta#b # ä":          "a#b",
 	} {
 		t.Run(line, func(t *testing.T) {
 			cfg := mustParse(t, "--config", servertest.WriteFile(t, "conf", line))

@@ -48,6 +48,16 @@ func PasswordForms(text string) []string {
 	return []string{text}
 }
 
+// ParsePassword returns the password that a flag or a variable holds, without a line end or byte order mark.
+// The argument where names its source in the error.
+func ParsePassword(text, where string) (string, error) {
+	password := trimLine(text)
+	if err := input.CheckSecretValue(password); err != nil {
+		return "", fmt.Errorf("%s: %w", where, err)
+	}
+	return password, CheckSecret(password, where)
+}
+
 // firstLine returns the bytes before the first line end.
 func firstLine(raw []byte) string {
 	line, _, _ := strings.Cut(string(raw), "\n")

@@ -37,7 +37,7 @@ func TestReadSecretsRefuses(t *testing.T) {
 		"old\nalso-accept \n":                                          "line 2: the password is empty",
 		"old\nalso-accept\n":                                           "line 2: want exactly",
 		"old\n\n Also_Accept: hunter2\n":                               "line 3: want exactly",
-		"old\n" + inUTF16("also-accept hunter2\r\n"):                   "line 2: want exactly",
+		"old\n" + inUTF16("also-accept hunter2\r\n"):                   "line 2: the text is not UTF-8",
 		strings.Join(strings.Split("123456789", ""), "\nalso-accept "): "line 9: a file may have at most 8 values",
 	} {
 		_, _, err := ReadSecrets(servertest.WriteFile(t, "secret", text))

@@ -15,7 +15,7 @@ func TestReadSecret(t *testing.T) {
 		{"Windows line end", "hunter2\r\n", "hunter2", ""},
 		{"only the first line", "hunter2\nnot this\n", "hunter2", ""},
 		{"spaces are part of it", " a b \n", " a b ", ""},
-		{"only one line end is removed", "hunter2\r\r\n", "hunter2\r", ""},
+		{"line end that was converted twice", "hunter2\r\r\n", "hunter2", ""},
 		{"empty file", "", "", "the password is empty"},
 		{"empty line", "\nhunter2\n", "", "the password is empty"},
 		{"longest", strings.Repeat("x", maxSecret) + "\r\n", strings.Repeat("x", maxSecret), ""},

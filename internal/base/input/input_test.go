@@ -1,53 +1,10 @@
 package input
 
 import (
-	"encoding/binary"
-	"errors"
 	"strconv"
 	"strings"
 	"testing"
-	"unicode/utf16"
-	"unicode/utf8"
 )
-
-func TestRead(t *testing.T) {
-	for raw, want := range map[string]string{
-		"": "", "\ufeffa\r\n\ufeffb": "a\nb", "a\rb\r": "a\nb\n", "a\rb\n": "a\rb\n", "a\r\xff": "a\r\xff",
-		"\xff\xfea\x00": "a", "\x00a\x00b": "ab",
-	} {
-		if got, err := Read(strings.NewReader(raw), "f"); err != nil || string(got.Text) != want || string(got.Raw) != raw {
-			t.Errorf("%q: got %q, %v; want %q", raw, got, err, want)
-		}
-	}
-	for raw, want := range map[string]string{
-		"\xff\xfe\n\x00a": "f: line 2:", "\xff\xfe\x00\xd8a\x00": "f: line 1:", "\xff\xfe\x00\x00a\x00\x00\x00": "f: line 1:",
-	} {
-		if _, err := Read(strings.NewReader(raw), "f"); err == nil || !strings.HasPrefix(err.Error(), want) {
-			t.Errorf("%q: got %v, want %s", raw, err, want)
-		}
-	}
-	if _, err := Read(strings.NewReader(strings.Repeat("a", MaxFile+1)), "f"); !errors.Is(err, ErrTooLong) {
-		t.Errorf("got %v, want ErrTooLong", err)
-	}
-}
-
-// Decode accepts any bytes without a panic, and reads UTF-16 like UTF-8.
-func FuzzDecode(f *testing.F) {
-	f.Add("ä😀\r\n\ufffd")
-	f.Add("\xff\xfea\x00\x00\xd8")
-	f.Fuzz(func(t *testing.T, text string) {
-		want, _ := Decode([]byte(text))
-		if !utf8.ValidString(text) || strings.Contains(text, "\x00") {
-			return
-		}
-		for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-			raw, _ := binary.Append(nil, order, utf16.Encode([]rune("\ufeff"+text)))
-			if got, err := Decode(raw); err != nil || string(got) != string(want) {
-				t.Fatalf("%q in %s: got %q, %v; want %q", text, order, got, err, want)
-			}
-		}
-	})
-}
 
 func TestNumbers(t *testing.T) {
 	for text, want := range map[string]int64{

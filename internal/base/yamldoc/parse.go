@@ -10,7 +10,6 @@ import (
 	"sort"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -42,12 +41,7 @@ type Document struct {
 
 // parse parses one decoded document. skipped is the number of lines before it in its file.
 func (r *resolver) parse(text []byte, skipped int) (Document, error) {
-	// Replace bytes that are not UTF-8 with U+FFFD, so that a YAML comment in another encoding,
-	// such as Latin-1, causes no error. The resolver refuses replaced bytes in keys and values.
-	r.replaced, r.skipped = !utf8.Valid(text), skipped
-	if r.replaced {
-		text = bytes.ToValidUTF8(text, []byte(string(utf8.RuneError)))
-	}
+	r.skipped = skipped
 	var top *yaml.Node
 	var err error
 	if json.Valid(text) { // the YAML parser refuses some JSON

@@ -18,7 +18,7 @@ d: {"<<": *a}
 `
 
 func TestAliasesResolveAsInYAML(t *testing.T) {
-	top, err := Parse([]byte(merged + "# Latin-1: \xe4\n"))
+	top, err := Parse([]byte(merged))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,6 +42,7 @@ func TestErrors(t *testing.T) {
 		"a: 1\nb: *c\nd: 1":                     "line 2: invalid YAML: unknown anchor",
 		"a: 1\n<<: 2":                           "line 2: << needs a mapping",
 		"a: 1\n---\n---\nb: 2":                  "line 3: the document has more than one part",
+		"a: 1\n# \xe4":                          "line 2: the text is not UTF-8",
 		"a: 1\nb: \xe4":                         "line 2: the text is not UTF-8",
 		"a: 1\nb: \x01\nc: 1":                   "line 2: invalid YAML",
 		"a:\n  - b: 1\n  - b: 2\n   c: 3\nd: 1": "line 4: invalid YAML",

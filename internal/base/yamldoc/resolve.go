@@ -3,8 +3,6 @@ package yamldoc
 import (
 	"fmt"
 	"slices"
-	"strings"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
@@ -21,7 +19,6 @@ const (
 type resolver struct {
 	sizes    map[*yaml.Node]int // bytes of each resolved node with an &anchor, aliases expanded
 	expanded int                // bytes that aliases have added so far
-	replaced bool               // bytes that were not UTF-8 have become U+FFFD
 	skipped  int                // lines of the file before the current document
 	slice    yield.Slice
 }
@@ -42,9 +39,6 @@ func (r *resolver) resolve(node *yaml.Node) (*yaml.Node, int, error) {
 			return nil, 0, fmt.Errorf("line %d: aliases may add at most %d bytes to the document", node.Line, maxExpansion)
 		}
 		return node.Alias, size, nil
-	}
-	if r.replaced && strings.ContainsRune(node.Value, utf8.RuneError) {
-		return nil, 0, fmt.Errorf("line %d: the text is not UTF-8; save it as UTF-8", node.Line)
 	}
 	size := nodeSize + len(node.Value)
 	for i, child := range node.Content {

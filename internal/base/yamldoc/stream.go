@@ -3,7 +3,6 @@ package yamldoc
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"regexp"
 
 	"github.com/rlserver/rlserver/internal/base/input"
@@ -18,9 +17,8 @@ const (
 )
 
 var (
-	leadingMarks = regexp.MustCompile(`(?m)^\x{feff}+`)
-	startMarker  = regexp.MustCompile(`^---[ \t\n]`)
-	endMarker    = regexp.MustCompile(`^\.\.\.([ \t]+(#.*)?)?\n`)
+	startMarker = regexp.MustCompile(`^---[ \t\n]`)
+	endMarker   = regexp.MustCompile(`^\.\.\.([ \t]+(#.*)?)?\n`)
 	// noContent matches a directive, and a line with at most a start marker and a comment.
 	noContent = regexp.MustCompile(`^(%|---\n|(---[ \t])?[ \t]*[#\n])`)
 )
@@ -31,13 +29,6 @@ func Normalize(raw []byte) ([]byte, error) {
 	text, err := input.Decode(raw)
 	if err != nil {
 		return nil, err
-	}
-	text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n")) // YAML also ends a line at a lone \r
-	if bytes.ContainsRune(text, '\ufeff') {
-		text = leadingMarks.ReplaceAll(text, nil)
-	}
-	if at := bytes.IndexByte(text, 0); at >= 0 {
-		return nil, fmt.Errorf("line %d: the text has a zero byte; save it as UTF-8", input.LineAt(text, at))
 	}
 	if !bytes.HasSuffix(text, []byte("\n")) {
 		text = append(text, '\n')

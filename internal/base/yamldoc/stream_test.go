@@ -17,7 +17,7 @@ func TestParseAll(t *testing.T) {
 		"a: &x 1\n---\nb: 2\nc: *x\n":       "line 4: invalid YAML: unknown anchor",
 		"a: 1\n---\n{\"b\": 2,\n\"c\" 3}\n": "line 4: invalid JSON",
 		"a: 1\n---\nb: \xe9\n":              "line 3: the text is not UTF-8",
-		"a: 1\nb: \x00\n":                   "line 2: the text has a zero byte",
+		"a: 1\nb: \x00\n":                   "line 2: the text is not UTF-8",
 	} {
 		docs, err := ParseAll([]byte(text))
 		var got strings.Builder

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/base/input"
 )
 
 // keptOpen is the number of files that stay open from the start. The others are open only while the merge is
@@ -18,6 +20,7 @@ const keptOpen = 16
 
 // Options says how to read logs.
 type Options struct {
+	Encoding  input.Encoding
 	Fields    Fields
 	LogFormat LogFormat
 	Trusted   []netip.Prefix // proxies whose X-Forwarded-For counts

@@ -64,8 +64,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 	utf16, _ := unicode.UTF16(unicode.BigEndian, unicode.UseBOM).NewEncoder().String(log)
 	for name, text := range map[string]string{
 		"gzip":            packed(first+"\n") + packed(rest),
-		"padded gzip":     packed(log) + strings.Repeat("\x00", 10_000),
-		"padded members":  packed(first+"\n") + "\x00\x00\x00" + packed("") + packed(rest) + "\x00",
+		"packed UTF-16":   packed(utf16),
 		"UTF-16":          utf16,
 		"BOM and CRLF":    "\ufeff" + strings.ReplaceAll(log, "\n", "\r\n"),
 		"CR":              strings.ReplaceAll(log, "\n", "\r"),
@@ -76,6 +75,20 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 	} {
 		entries, s, err := readAll(t, &Options{}, text)
 		if err != nil || len(entries) != 3 || s.Skipped != 0 || entries[2].Line != 3 || entries[2].Target != "/3" {
+			t.Errorf("%s: got %v, %+v, %v", name, entries, s, err)
+		}
+	}
+}
+
+func TestBytesOfAVisitor(t *testing.T) {
+	log := strings.Replace(logOf(3, inOrder), "/2 ", "/\xa3\x81\x00\r ", 1)
+	for _, name := range []string{"utf-8", "windows-1250", "shift_jis"} {
+		var o Options
+		if err := o.Encoding.Set(name); err != nil {
+			t.Fatal(err)
+		}
+		entries, s, err := readAll(t, &o, log)
+		if err != nil || len(entries) != 3 || !strings.Contains(fmt.Sprint(s.Warnings), "log0:2 has bytes that are no text") {
 			t.Errorf("%s: got %v, %+v, %v", name, entries, s, err)
 		}
 	}
@@ -94,9 +107,9 @@ func TestProblems(t *testing.T) {
 		{[]string{log, ""}, "", "log1 is empty"},
 		{[]string{zipped[:len(zipped)/2]}, "", "log0 ends in the middle of its gzip data"},
 		{[]string{zipped[:len(zipped)-1] + "x"}, "", "log0 cannot be read: gzip: invalid checksum"},
-		{[]string{zipped + "\n"}, "", "log0 has other data after its gzip data, which is ignored"},
-		{[]string{packed(logOf(1, inOrder)) + "\x00" + log}, "", "log0 has other data after its gzip data"},
-		{[]string{zipped + "\x00" + zipped[:5]}, "", "log0 ends in the middle of its gzip data"},
+		{[]string{packed(logOf(1, inOrder)) + log}, "", "log0 cannot be read: gzip: invalid header"},
+		{[]string{zipped + zipped[:5]}, "", "log0 ends in the middle of its gzip data"},
+		{[]string{strings.Join(strings.Split(`{"key":"secret"}`, ""), "\x00")}, "", "log0:1: the text is not UTF-8"},
 		{[]string{log, "a,b\n"}, "", "log1 has no request in a known format.\nlog1:1: "},
 		{[]string{"\n"}, "", "the log is empty.\nExpected"},
 	} {

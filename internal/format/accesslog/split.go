@@ -4,11 +4,8 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"errors"
 	"io"
 	"strings"
-
-	"golang.org/x/text/encoding/unicode"
 
 	"github.com/rlserver/rlserver/internal/base/input"
 )
@@ -34,15 +31,9 @@ type splitter struct {
 	longLine int64 // the first line whose rest was ignored, or 0
 }
 
-// newSplitter reads text that may be compressed, or in UTF-16 as PowerShell saves it.
+// newSplitter reads UTF-8.
 func newSplitter(r io.Reader, objects bool) *splitter {
-	start, r := peek(r)
-	if input.IsGzip(start) {
-		start, r = peek(input.Gunzip(r))
-	}
-	if bytes.HasPrefix(start, []byte("\xff\xfe")) || bytes.HasPrefix(start, []byte("\xfe\xff")) {
-		r = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder().Reader(r)
-	}
+	start, r := input.Peek(r)
 	s := &splitter{Scanner: bufio.NewScanner(r), end: '\n', objects: objects}
 	if !bytes.Contains(start, []byte("\n")) && bytes.Contains(start, []byte("\r")) {
 		s.end = '\r'
@@ -50,16 +41,6 @@ func newSplitter(r io.Reader, objects bool) *splitter {
 	s.Buffer(make([]byte, 64<<10), maxLine)
 	s.Split(s.split)
 	return s
-}
-
-// peek returns the first bytes of r, and a reader of all.
-func peek(r io.Reader) (start []byte, all io.Reader) {
-	buffered := bufio.NewReader(r)
-	start, err := buffered.Peek(buffered.Size())
-	if errors.Is(err, io.EOF) { // a terminal would wait for more
-		return start, bytes.NewReader(start)
-	}
-	return start, buffered // files and gzip repeat any other error
 }
 
 func (s *splitter) split(data []byte, atEOF bool) (advance int, text []byte, _ error) {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/base/input"
 )
 
 // Summary describes the logs that were read.
@@ -54,8 +56,9 @@ func (s *summarizer) addFile(f *fileReader) {
 	if f.cutOff {
 		s.warnOfFile("%s ends in the middle of its gzip data, after %d requests", f.Name, f.requests)
 	}
-	if f.trailing {
-		s.warnOfFile("%s has other data after its gzip data, which is ignored", f.Name)
+	if f.damagedLine > 0 {
+		s.warnOfFile("%v has bytes that are no text, which a visitor may have sent; if the log is not UTF-8, "+
+			input.EncodingAdvice, Place{f.Name, f.damagedLine})
 	}
 	if f.longLine > 0 {
 		s.warnOfFile("%v is longer than 1 MiB, and the rest of that line is ignored", Place{f.Name, f.longLine})

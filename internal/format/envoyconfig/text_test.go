@@ -38,7 +38,7 @@ func FuzzParse(f *testing.F) {
 	for _, seed := range []string{
 		tree, twoDomains, toUTF16(twoDomains), noDomains, nested(3),
 		withLimit("unit: day, requests_per_unit: 999999, algo: sliding-log") + chargeAllowed,
-		"domain: b\n...\n%YAML 1.1\n# c\n--- !!map\ndomain: a # \xe9\r\r\n\ufeff\ufeff--- {domain: c}",
+		"domain: b\n...\n%YAML 1.1\n# c\n--- !!map\ndomain: a # é\r\r\n\ufeff\ufeff--- {domain: c}",
 		"domain: b\n---\n{\n\t\"domain\": \"a\\/\"\n}",
 		"domain: |+\n  b\n\n---\ndomain: >\n  a",
 	} {

@@ -15,7 +15,7 @@ func load(text string) (got, stderr string) { return loadWith(text, Options{}) }
 
 func loadWith(text string, o Options) (got, stderr string) {
 	const name = "standard input"
-	file, err := input.ReadUpTo(strings.NewReader(text), name, adminapi.MaxListBytes)
+	file, err := input.Encoding{}.ReadUpTo(strings.NewReader(text), name, adminapi.MaxListBytes)
 	if err != nil {
 		return err.Error(), ""
 	}

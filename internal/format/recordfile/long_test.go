@@ -24,8 +24,8 @@ func TestEndOfLongFile(t *testing.T) {
 	for want, file := range map[string]string{
 		"line 10002: another client has the same API key in line 9":  table + "z,key7,31/1/2026\n",
 		"line 10002: anchor differs from an earlier row":             inUTF16(table + "ä7,,31/1/2026\n"),
-		"line 10002 is not UTF-8, but other text is":                 table + "M\xfcller,\n",
-		"line 10002: the text is neither UTF-8 nor valid UTF-16":     inUTF16(table) + "z",
+		"line 10002: the text is not UTF-8":                          table + "M\xfcller,\n",
+		"line 10002: the text is not UTF-16":                         inUTF16(table) + "z",
 		"10000 errors:\nline 2: anchor 3/4/2026 is ambiguous":        table,
 		"line 20002: another client has the same API key in line 15": objects + "\n" + `{"client": "z", "api_key": "key7"}`,
 		"line 20001: invalid JSON":                                   objects + "x",

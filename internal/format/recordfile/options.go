@@ -14,6 +14,8 @@ import (
 
 // Options says how to read the export of another system.
 type Options struct {
+	Encoding input.Encoding
+
 	// Zone returns the time zone in which the policies read anchors. It is called at most once, and only if an
 	// anchor is an instant. nil means UTC.
 	Zone func() (*time.Location, error)

@@ -22,7 +22,10 @@ type rowList struct {
 
 type place struct{ chunk, offset uint32 }
 
-const hashSize = len(policy.KeyHash{})
+const (
+	hashSize  = len(policy.KeyHash{})
+	chunkSize = 64 << 10 // bytes
+)
 
 func (l *rowList) len() int { return len(l.places) }
 
@@ -42,8 +45,8 @@ func (l *rowList) add(row *Change) {
 	l.scratch = b
 
 	last := len(l.chunks) - 1
-	if last < 0 || len(l.chunks[last])+len(b) > blockSize {
-		l.chunks = append(l.chunks, make([]byte, 0, blockSize))
+	if last < 0 || len(l.chunks[last])+len(b) > chunkSize {
+		l.chunks = append(l.chunks, make([]byte, 0, chunkSize))
 		last++
 	}
 	l.places = append(l.places, place{uint32(last), uint32(len(l.chunks[last]))})

@@ -32,7 +32,6 @@ func SavedForms(text string) map[string]string {
 	return map[string]string{
 		"BOM": "\ufeff" + windows, "CR": strings.ReplaceAll(text, "\n", "\r"),
 		"UTF-16LE": wide("\ufeff"+windows, binary.LittleEndian), "UTF-16BE": wide("\ufeff"+text, binary.BigEndian),
-		"UTF-16 without BOM": wide(windows, binary.LittleEndian),
 	}
 }
 
