@@ -152,8 +152,8 @@ func metrics() []metric {
 			},
 			read: func(r *reading, yield func(float64, ...string)) {
 				for _, a := range limit.AllAlgorithms() {
-					yield(float64(r.decisionsOf(a).Allowed), a.String(), "allowed")
-					yield(float64(r.decisionsOf(a).Denied), a.String(), "denied")
+					yield(float64(r.Decisions[a].Allowed), a.String(), "allowed")
+					yield(float64(r.Decisions[a].Denied), a.String(), "denied")
 				}
 			},
 		},

@@ -91,7 +91,7 @@ func formatP99(h *Histogram) string {
 
 func algorithmRows(s *Snapshot) (rows []algorithmRow) {
 	for _, a := range limit.AllAlgorithms() {
-		o := s.decisionsOf(a)
+		o := s.Decisions[a]
 		if total := o.Allowed + o.Denied; total > 0 {
 			rows = append(rows, algorithmRow{
 				a.String(), display.Count(o.Allowed), display.Count(o.Denied), display.Percent(float64(o.Denied) / float64(total)),

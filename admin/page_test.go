@@ -166,7 +166,8 @@ func TestLatencyCoversOneMinute(t *testing.T) {
 }
 
 func TestConcurrencyDecisionsAreCounted(t *testing.T) {
-	s := &Snapshot{ConcurrencyDecisions: Outcomes{Allowed: 3, Denied: 1}}
+	s := &Snapshot{}
+	s.Decisions[limit.Concurrency] = Outcomes{Allowed: 3, Denied: 1}
 	s.Decisions[limit.FixedWindow] = Outcomes{Allowed: 50, Denied: 20}
 	if got := s.decisions(); got != (Outcomes{Allowed: 53, Denied: 21}) {
 		t.Errorf("totals are %+v, want 53 allowed and 21 denied", got)

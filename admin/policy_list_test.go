@@ -12,7 +12,7 @@ import (
 )
 
 func TestPolicyThatBecomesHidden(t *testing.T) {
-	set, err := policy.ReadSet(strings.NewReader(`policies:
+	set, _, err := policy.CheckSet(strings.NewReader(`policies:
 - {name: per-ip, per: address, limit: 1000, window: 1m}
 - {name: per-user, limit: 100, window: 1m}`), limit.DefaultBounds())
 	if err != nil {

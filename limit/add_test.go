@@ -22,7 +22,7 @@ func twoBuckets(t *rapid.T, specs [2]limit.Spec) (b [2]limit.Bucket, now int64) 
 
 // The sum uses the units of both buckets, and from then on never more than they would have.
 func TestAdd(t *testing.T) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		t.Run(a.String(), rapid.MakeCheck(func(t *rapid.T) {
 			spec := genSmallSpec(a).Draw(t, "spec")
 			b, now := twoBuckets(t, [2]limit.Spec{spec, spec})

@@ -48,7 +48,7 @@ func benchCases(tb testing.TB, a limit.Algorithm) []benchCase {
 }
 
 func BenchmarkDecide(b *testing.B) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		for i, kind := range benchCases(b, a) {
 			b.Run(a.String()+"/"+kind.name, func(b *testing.B) {
 				fresh, now := benchCases(b, a)[i], int64(epoch)
@@ -66,7 +66,7 @@ func BenchmarkDecide(b *testing.B) {
 
 // BenchmarkDecideSince measures the store's usual call: no ID, and an unchanged spec.
 func BenchmarkDecideSince(b *testing.B) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		for kind, step := range map[string]int64{"allowed": second, "denied": 0} {
 			b.Run(a.String()+"/"+kind, func(b *testing.B) {
 				spec, bucket, now := mustSpec(b, a, 100, minute, 0), limit.Bucket{}, int64(epoch)
@@ -80,7 +80,7 @@ func BenchmarkDecideSince(b *testing.B) {
 }
 
 func BenchmarkFullIn(b *testing.B) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		b.Run(a.String(), func(b *testing.B) {
 			spec := mustSpec(b, a, 100, minute, 0)
 			spent := limit.Spent(spec, epoch)
@@ -95,7 +95,7 @@ func BenchmarkFullIn(b *testing.B) {
 
 // Decisions do not allocate, except when a bucket is converted to a new sliding log.
 func TestDecisionsDoNotAllocate(t *testing.T) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		for i, kind := range benchCases(t, a) {
 			if a == limit.SlidingLog && kind.name == "converted" {
 				continue

@@ -65,7 +65,7 @@ func randomHistory(t *rapid.T, spec limit.Spec, rewind bool) history {
 // Every algorithm except fixed-window allows at most the burst plus the refill in any interval,
 // even if the clock goes back.
 func TestEveryIntervalAllowsAtMostBurstPlusRefill(t *testing.T) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		if a == limit.FixedWindow {
 			continue
 		}

@@ -82,7 +82,7 @@ func (k *key) oneUnchecked(spec limit.Spec, now int64) limit.Decision {
 // redis#15113, throttled#97, bucket4j#20: a cost above the capacity gave a
 // finite wait, misleading fields, or a silent grant.
 func TestCase_CostAboveTheCapacityNeverPasses(t *testing.T) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		spec := mustSpec(t, a, 10, second, 0)
 		k := &key{tb: t}
 		want := limit.Decision{Allowed: 0, Limit: 10, Remaining: 10, WaitMS: -1, ResetMS: 0}
@@ -114,7 +114,7 @@ func TestCase_LargeLimitsCountEveryUnit(t *testing.T) {
 // An idle bucket holds exactly its burst. In uber-go/ratelimit#119, a pause disabled the limit. In
 // bucket4j#51, the token count became negative after 12 idle hours.
 func TestCase_IdleBucketHoldsExactlyItsBurst(t *testing.T) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		for _, pause := range []int64{2 * second, 12 * hour, 366 * day, 100 * 366 * day} {
 			spec := mustSpec(t, a, 10, second, 0)
 			k := &key{tb: t}
@@ -185,7 +185,7 @@ func TestCase_HitsNeitherSpeedNorStallTheLeak(t *testing.T) {
 // gubernator#20, envoyproxy/ratelimit#1060: denied hits consumed units, so a
 // caller that kept asking was never served again.
 func TestCase_DenialsConsumeNothing(t *testing.T) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		spec := mustSpec(t, a, 10, second, 0)
 		k := &key{tb: t}
 		k.decide(spec, epoch, limit.Request{Cost: 10})
@@ -202,7 +202,7 @@ func TestCase_DenialsConsumeNothing(t *testing.T) {
 // envoyproxy/ratelimit#185, bucket4j#539, tbmq#355: raising a limit did not
 // reach keys in use.
 func TestCase_ARaisedLimitHelpsAtOnce(t *testing.T) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		k := &key{tb: t}
 		k.decide(mustSpec(t, a, 10, minute, 0), epoch, limit.Request{Cost: 10})
 		if d := k.one(mustSpec(t, a, 20, minute, 0), epoch); d.Allowed != 1 || d.Remaining != 9 {

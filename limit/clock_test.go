@@ -12,7 +12,7 @@ import (
 // A clock that alternates between two times must not add units on each forward step, as it did in
 // golang/go#56287.
 func TestCase_AlternatingClockAddsNoUnits(t *testing.T) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		spec := mustSpec(t, a, 10, second, 0)
 		k, passed := &key{tb: t}, int64(0)
 		for i := range int64(1000) {
@@ -32,7 +32,7 @@ func TestCase_AlternatingClockAddsNoUnits(t *testing.T) {
 // Setting the clock back must not refill a bucket, and lengthens the wait by at most the size of
 // the step. In go-limiter#57 and #43, it caused an overflow that deleted keys in use.
 func TestCase_AClockSetBackNeitherRefillsNorLocksOutForLong(t *testing.T) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		for _, rewind := range []int64{1, second, hour, 10 * 365 * day, epoch} {
 			spec := mustSpec(t, a, 10, second, 0)
 			k := &key{tb: t}
@@ -86,7 +86,7 @@ func TestCase_StateMovesBetweenClocks(t *testing.T) {
 
 // Decisions are correct at both ends of the int64 time range, the years 1970 and 2262.
 func TestExtremeTimes(t *testing.T) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		for _, start := range []int64{0, math.MaxInt64 - 3*second} {
 			spec := mustSpec(t, a, 10, second, 0)
 			k := &key{tb: t}

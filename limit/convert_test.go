@@ -10,8 +10,8 @@ import (
 
 // eachPair runs a test for every pair of algorithms.
 func eachPair(t *testing.T, test func(t *testing.T, from, to limit.Algorithm)) {
-	for _, from := range limit.Algorithms() {
-		for _, to := range limit.Algorithms() {
+	for _, from := range rateAlgorithms() {
+		for _, to := range rateAlgorithms() {
 			t.Run(from.String()+" to "+to.String(), func(t *testing.T) { test(t, from, to) })
 		}
 	}

@@ -27,7 +27,8 @@ func (r *fuzzInput) size() int64 {
 }
 
 func (r *fuzzInput) spec() limit.Spec {
-	a := limit.Algorithm(r.next() % limit.AlgorithmCount)
+	algorithms := rateAlgorithms()
+	a := algorithms[int(r.next())%len(algorithms)]
 	units := min(r.size(), limit.MaxUnits)
 	window := min(max(r.size(), limit.MinWindow)+r.next(), limit.MaxWindow)
 	burst := min(r.size(), limit.MaxUnits)
@@ -47,9 +48,10 @@ func (r *fuzzInput) spec() limit.Spec {
 // FuzzDecide decodes two specs and then requests of four bytes each. It compares every decision
 // with the reference implementation.
 func FuzzDecide(f *testing.F) {
-	for a := range byte(limit.AlgorithmCount) {
+	algorithms := byte(len(rateAlgorithms()))
+	for a := range algorithms {
 		f.Add([]byte{
-			a, 0x09, 0x99, 0, 0x09, (a + 1) % limit.AlgorithmCount, 0x04, 0x9f, 1, 0x0a,
+			a, 0x09, 0x99, 0, 0x09, (a + 1) % algorithms, 0x04, 0x9f, 1, 0x0a,
 			0, 0x00, 0x00, 0x04, 0, 0x70, 0x00, 0x05, 1, 0x83, 0x01, 0x00, 2, 0x90, 0x00, 0x09, 0x11, 0x72, 0, 0, 8, 0x90, 0, 0x02,
 		})
 		f.Add([]byte{

@@ -2,6 +2,7 @@ package limit_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -96,7 +97,7 @@ func (k *key) dump() string {
 // genSpec generates valid specs, from small values up to the bounds.
 func genSpec(algorithms ...limit.Algorithm) *rapid.Generator[limit.Spec] {
 	if len(algorithms) == 0 {
-		algorithms = limit.Algorithms()
+		algorithms = rateAlgorithms()
 	}
 	return rapid.Custom(func(t *rapid.T) limit.Spec {
 		a := rapid.SampledFrom(algorithms).Draw(t, "algorithm")
@@ -137,7 +138,7 @@ func genSpec(algorithms ...limit.Algorithm) *rapid.Generator[limit.Spec] {
 // decisions.
 func genSmallSpec(algorithms ...limit.Algorithm) *rapid.Generator[limit.Spec] {
 	if len(algorithms) == 0 {
-		algorithms = limit.Algorithms()
+		algorithms = rateAlgorithms()
 	}
 	return rapid.Custom(func(t *rapid.T) limit.Spec {
 		a := rapid.SampledFrom(algorithms).Draw(t, "algorithm")
@@ -209,4 +210,9 @@ func (c *clock) step(t *rapid.T, spec limit.Spec, last limit.Decision, rewind bo
 	c.now += rapid.OneOf(steps...).Draw(t, "step")
 	c.now = min(max(c.now, c.first), c.last)
 	return c.now
+}
+
+// rateAlgorithms returns the algorithms that limit a rate, which are all except Concurrency.
+func rateAlgorithms() []limit.Algorithm {
+	return slices.DeleteFunc(limit.AllAlgorithms(), func(a limit.Algorithm) bool { return a == limit.Concurrency })
 }

@@ -38,7 +38,7 @@ func TestNothingStartsDuringAPause(t *testing.T) {
 				}
 			},
 			"ask with another spec": func(t *rapid.T) {
-				other := genSpec(limit.Algorithms()...).Draw(t, "spec")
+				other := genSpec(rateAlgorithms()...).Draw(t, "spec")
 				d, _ := limit.DecideSince(spec, other, &b, begin, now, limit.Request{Cost: 1, Peek: true})
 				if other != spec && now+d.WaitMS*milli < end {
 					t.Fatalf("%+v, %d ns before the end", d, end-now)

@@ -102,10 +102,7 @@ func checkArgError(t *testing.T, err error, want string) {
 }
 
 func TestAlgorithmNames(t *testing.T) {
-	if got := len(limit.Algorithms()); got != limit.AlgorithmCount {
-		t.Fatalf("%d algorithms, want %d", got, limit.AlgorithmCount)
-	}
-	for _, a := range limit.Algorithms() {
+	for _, a := range limit.AllAlgorithms() {
 		name := a.String()
 		for _, name := range []string{name, strings.ToUpper(name), strings.ToUpper(name[:1]) + name[1:]} {
 			if got, err := limit.ParseAlgorithm([]byte(name)); got != a || err != nil {

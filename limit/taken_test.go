@@ -18,7 +18,7 @@ type provisional struct {
 // After any sequence of charges and give-backs, a bucket has no more units than if the undone
 // charges had never happened. If no time passes, it has exactly as many.
 func TestGiveBack(t *testing.T) {
-	for _, algorithm := range limit.Algorithms() {
+	for _, algorithm := range rateAlgorithms() {
 		t.Run(algorithm.String(), func(t *testing.T) {
 			rapid.Check(t, func(t *rapid.T) { checkRandomGiveBacks(t, algorithm) })
 		})

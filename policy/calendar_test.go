@@ -40,7 +40,7 @@ func TestNewWords(t *testing.T) {
 			if err := write(&text, []*Rule{r}); err != nil {
 				t.Fatal(err)
 			}
-			if set, err := ReadSet(&text, limit.DefaultBounds()); err != nil || !set[0].Equal(&r.Policy) || set[0].Spec != r.Spec {
+			if set, _, err := CheckSet(&text, limit.DefaultBounds()); err != nil || !set[0].Equal(&r.Policy) || set[0].Spec != r.Spec {
 				t.Errorf("%s is read back as %v, %v", word, set, err)
 			}
 		}

@@ -269,7 +269,7 @@ func TestListsInFiles(t *testing.T) {
 
 		"tier: " + values(400) + "\n  attr: {k: " + values(251) + "}": "(line 6): ATTR k has 251 values, which gives the policy 100400 combinations",
 	} {
-		_, err := ReadSet(strings.NewReader("policies:\n- name: p\n  limit: 1\n  window: 1s\n  "+fields), limit.DefaultBounds())
+		_, _, err := CheckSet(strings.NewReader("policies:\n- name: p\n  limit: 1\n  window: 1s\n  "+fields), limit.DefaultBounds())
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.60s: %v, want %s", fields, err, want)
 		}
@@ -282,7 +282,7 @@ func TestListsInFiles(t *testing.T) {
 	for i := range MaxListed/MaxCombinations + 1 {
 		file += fmt.Sprintf("- {name: p%d, limit: 0, client: %s, tier: %s}\n", i, values(1000), values(100))
 	}
-	if _, err := ReadSet(strings.NewReader(file), limit.DefaultBounds()); err == nil || !strings.Contains(err.Error(), `(line 12): policy "p10" has 100000 combinations`) {
+	if _, _, err := CheckSet(strings.NewReader(file), limit.DefaultBounds()); err == nil || !strings.Contains(err.Error(), `(line 12): policy "p10" has 100000 combinations`) {
 		t.Errorf("more than MaxListed: %v", err)
 	}
 	v := policies(t, "p TIER a TIER b")

@@ -30,8 +30,8 @@ policies:
   - {name: free, limit: 100, window: 60, burst: 20, algo: leaky-bucket, per: "-", on_error: fail_open, force: false}
 `
 
-func TestReadSet(t *testing.T) {
-	set, err := ReadSet(strings.NewReader(document), limit.DefaultBounds())
+func TestCheckSet(t *testing.T) {
+	set, _, err := CheckSet(strings.NewReader(document), limit.DefaultBounds())
 	if err != nil || len(set) != 2 {
 		t.Fatal(set, err)
 	}
@@ -44,7 +44,7 @@ func TestReadSet(t *testing.T) {
 			t.Errorf("%s\nwant %s", c, want[i])
 		}
 	}
-	if set, err := ReadSet(strings.NewReader("policies: []\n"), limit.DefaultBounds()); err != nil || len(set) != 0 {
+	if set, _, err := CheckSet(strings.NewReader("policies: []\n"), limit.DefaultBounds()); err != nil || len(set) != 0 {
 		t.Errorf("an empty set: %v, %v", set, err)
 	}
 }
@@ -70,7 +70,7 @@ func TestDocumentErrors(t *testing.T) {
 		`{"policies": [{"name": "a", "limit": 1, "window": "1s", "client": null}]}`:       "must be one value",
 		"policies: [{name: a, limit: 1, window: 1s, client: *x}]":                         "unknown anchor",
 	} {
-		_, err := ReadSet(strings.NewReader(text), limit.DefaultBounds())
+		_, _, err := CheckSet(strings.NewReader(text), limit.DefaultBounds())
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v\nwant %s", text, err, want)
 		}
@@ -113,7 +113,7 @@ func TestDocumentsRoundTrip(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, text := range []string{asYAML.String(), asJSON.String()} {
-			again, err := ReadSet(strings.NewReader(text), limit.DefaultBounds())
+			again, _, err := CheckSet(strings.NewReader(text), limit.DefaultBounds())
 			if err != nil {
 				t.Fatalf("%v in\n%s", err, text)
 			}
@@ -142,15 +142,15 @@ func TestDiff(t *testing.T) {
 	}
 }
 
-// FuzzReadSet checks that ReadSet never panics, and that accepted policies can be written and read
+// FuzzCheckSet checks that CheckSet never panics, and that accepted policies can be written and read
 // back.
-func FuzzReadSet(f *testing.F) {
+func FuzzCheckSet(f *testing.F) {
 	f.Add([]byte(document))
 	f.Add([]byte(`{"policies": [{"name": "a", "limit": 1, "window": "1s", "attr": {"k": "v"}}]}`))
 	f.Add([]byte(exampleFile))
 	f.Add([]byte("policies: &a [*a]"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		set, err := ReadSet(bytes.NewReader(text), limit.DefaultBounds())
+		set, _, err := CheckSet(bytes.NewReader(text), limit.DefaultBounds())
 		if err != nil {
 			return
 		}
@@ -158,7 +158,7 @@ func FuzzReadSet(f *testing.F) {
 		if err := WriteJSON(&out, set); err != nil {
 			t.Fatal(err)
 		}
-		again, err := ReadSet(&out, limit.DefaultBounds())
+		again, _, err := CheckSet(&out, limit.DefaultBounds())
 		if err != nil || !slices.EqualFunc(again, set, func(a, b *Rule) bool { return a.Equal(&b.Policy) }) {
 			t.Fatalf("%q was accepted, but its JSON export was not: %v", text, err)
 		}

@@ -78,7 +78,7 @@ func pairsNode(pairs [][]string) *yaml.Node {
 	return mapping
 }
 
-// WriteYAML writes the policies as a YAML document that ReadSet can read back.
+// WriteYAML writes the policies as a YAML document that CheckSet can read back.
 func WriteYAML(w io.Writer, set []*Rule) error {
 	list := &yaml.Node{Kind: yaml.SequenceNode}
 	for _, r := range set {
@@ -96,7 +96,7 @@ func WriteYAML(w io.Writer, set []*Rule) error {
 // AppendJSON appends the policy as a JSON object, which ReadOne reads.
 func (p *Policy) AppendJSON(dst []byte) []byte { return appendJSON(dst, p.node()) }
 
-// WriteJSON writes the policies as a JSON document that ReadSet can read back.
+// WriteJSON writes the policies as a JSON document that CheckSet can read back.
 func WriteJSON(w io.Writer, set []*Rule) error {
 	text := []byte(`{"policies": [`)
 	for i, r := range set {

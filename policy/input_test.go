@@ -78,7 +78,7 @@ func TestDocumentForms(t *testing.T) {
 		"duration":        {"policies: [{name: a, limit: 1, window: 1h30m}]", "LIMIT 1 WINDOW 90m"},
 		"text stays text": {"policies: [{name: a, limit: 1_000, window: 1s, force: yes, client: 007, tier: no}]", "LIMIT 1000 WINDOW 1s CLIENT 007 TIER no FORCE"},
 	} {
-		set, err := ReadSet(strings.NewReader(test[0]), limit.DefaultBounds())
+		set, _, err := CheckSet(strings.NewReader(test[0]), limit.DefaultBounds())
 		if got := fmt.Sprint(new(View).Diff(set, false)); err != nil || got != "[+ a  "+test[1]+"]" {
 			t.Errorf("%s: got %s, %v; want %s", name, got, err, test[1])
 		}
@@ -105,7 +105,7 @@ func TestErrorsNameTheFieldsLine(t *testing.T) {
 		"x-policies: []":                          "line 1: the document must",
 		scopes:                                    "(line 258): SCOPE must",
 	} {
-		if _, err := ReadSet(strings.NewReader(text), limit.DefaultBounds()); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := CheckSet(strings.NewReader(text), limit.DefaultBounds()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)
 		}
 	}

@@ -161,9 +161,9 @@ func (r *Rule) listedCombinations() int {
 	return 0
 }
 
-// CallerWord returns the first option of the rule that releases before 0.3.0 cannot read, such as
+// CallerWord returns the first option of the rule that needs the feature level of lists and exemptions, such as
 // "EXEMPT" or "a list for TIER". It returns "" if there is none. A range is not such an option,
-// because those releases read it as a text.
+// because a lower level stores it as a text.
 func (r *Rule) CallerWord() string {
 	if r.Exempt {
 		return "EXEMPT"

@@ -11,7 +11,7 @@ import (
 func TestOverageInFiles(t *testing.T) {
 	for value, want := range map[string]string{"5_000": `"overage": 5000}`, "unlimited": `"overage": "unlimited"}`} {
 		file := "policies: [{name: p, limit: 10, window: 1d, algo: fixed-window, overage: " + value + "}]"
-		set, err := ReadSet(strings.NewReader(file), limit.DefaultBounds())
+		set, _, err := CheckSet(strings.NewReader(file), limit.DefaultBounds())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -22,7 +22,7 @@ func TestOverageInFiles(t *testing.T) {
 		if err := WriteYAML(&written, set); err != nil {
 			t.Fatal(err)
 		}
-		if again, err := ReadSet(&written, limit.DefaultBounds()); err != nil || again[0].Spec != set[0].Spec {
+		if again, _, err := CheckSet(&written, limit.DefaultBounds()); err != nil || again[0].Spec != set[0].Spec {
 			t.Errorf("%s changes when it is written: %v", value, err)
 		}
 	}

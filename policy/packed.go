@@ -19,7 +19,7 @@ const (
 	maxAllPacked = 10 * MaxPacked // ranges of all policies in a View that have more than MaxCombinations
 )
 
-// Ranges returns the list of a packed policy, and otherwise nil. Its type is internal and may change.
+// Ranges returns the list of a packed policy, and otherwise nil.
 func (p *Policy) Ranges() *rangeset.Set { return p.ranges }
 
 // Brief returns a copy of p that, if p is packed, has only its first ranges.
@@ -43,7 +43,7 @@ func (p *Policy) WithValues(values ...string) *Policy {
 	return next
 }
 
-// WithRanges is like WithValues, and packs a long list. Its type is internal and may change.
+// WithRanges is like WithValues, and packs a long list.
 func (p *Policy) WithRanges(ranges *rangeset.Set) *Policy {
 	if ranges.Len() < MinPacked {
 		return p.WithValues(p.rangeTexts(ranges, MinPacked)...)

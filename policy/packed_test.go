@@ -98,7 +98,7 @@ func TestLongListAsText(t *testing.T) {
 	if err := WriteYAML(&file, []*Rule{r}); err != nil {
 		t.Fatal(err)
 	}
-	if set, err := ReadSet(&file, limit.DefaultBounds()); err != nil || new(View).Set(r).Diff(set, false) != nil {
+	if set, _, err := CheckSet(&file, limit.DefaultBounds()); err != nil || new(View).Set(r).Diff(set, false) != nil {
 		t.Errorf("the export differs: %v", err)
 	}
 	if line := (Change{Name: "p", New: r}).String(); !strings.Contains(line, "100001 ranges") || len(line) > 100 {

@@ -152,9 +152,8 @@ func (p *Policy) sameRequests(o *Policy) bool {
 	return p.Equal(&other)
 }
 
-// NewWord returns the first option of p that nodes of older releases (those without request IDs)
-// cannot read, with its value, such as "WINDOW 1mo" or "COST tokens". It returns "" if p has none
-// of the options that came with request IDs.
+// NewWord returns the first option of p that needs the feature level of request IDs, with its value, such as
+// "WINDOW 1mo" or "COST tokens". It returns "" if there is none.
 func (p *Policy) NewWord() string {
 	switch word, value := p.calendarWord(); {
 	case word != "":

@@ -111,7 +111,7 @@ func TestPricePrecedence(t *testing.T) {
 
 func TestPricesInFiles(t *testing.T) {
 	const file = "policies:\n- {name: embed, price: 5, endpoint: POST /embed}\n- {name: models, price: 0, endpoint: GET /models}\n"
-	set, err := ReadSet(strings.NewReader(file), limit.DefaultBounds())
+	set, _, err := CheckSet(strings.NewReader(file), limit.DefaultBounds())
 	if err != nil || !set[0].Equal(&mustRead(t, `embed PRICE 5 ENDPOINT "POST /embed"`).Policy) || !set[1].HasPrice {
 		t.Fatal(set, err)
 	}
@@ -119,7 +119,7 @@ func TestPricesInFiles(t *testing.T) {
 	if err := WriteYAML(&written, set); err != nil {
 		t.Fatal(err)
 	}
-	again, err := ReadSet(&written, limit.DefaultBounds())
+	again, _, err := CheckSet(&written, limit.DefaultBounds())
 	if err != nil || len(new(View).Set(set...).Diff(again, false)) > 0 {
 		t.Error(again, err)
 	}

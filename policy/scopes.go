@@ -3,7 +3,7 @@ package policy
 // Limits on the number of scopes. Exemptions and prices do not count.
 const (
 	ScopeLimit = 256 // in a View; all of them may match one request
-	MaxScopes  = 16  // in releases before 0.6.0, and so in a cluster that still has such a member
+	MaxScopes  = 16  // in entries of the Raft log that were written below the feature level of more scopes
 )
 
 // takesScope reports whether the rule's scope counts towards ScopeLimit.

@@ -75,8 +75,9 @@ func TestSharedBucketsMustAgree(t *testing.T) {
 
 func TestSharedBucketsChangeTogether(t *testing.T) {
 	file := func(windowA, windowB string) ([]*Rule, error) {
-		return ReadSet(strings.NewReader("policies:\n- {name: a, bucket: x, limit: 1, window: "+windowA+"}\n"+
+		set, _, err := CheckSet(strings.NewReader("policies:\n- {name: a, bucket: x, limit: 1, window: "+windowA+"}\n"+
 			"- name: b\n  bucket: x\n  limit: 2\n  window: "+windowB+"\n"), limit.DefaultBounds())
+		return set, err
 	}
 	if _, err := file("1m", "1h"); err == nil || !strings.Contains(err.Error(), "(line 6): WINDOW must be as in") {
 		t.Errorf("got %v", err)

@@ -47,7 +47,7 @@ func TestTemporaryOrder(t *testing.T) {
 
 func TestFileLeavesTemporaryPolicies(t *testing.T) {
 	v := viewFrom(t, "omitted LIMIT 0 EXPIRES 2031-01-01T00:00:00Z", "named LIMIT 0 EXPIRES 2031-01-01T00:00:00Z", "old LIMIT 0")
-	set, err := ReadSet(strings.NewReader(`policies:
+	set, _, err := CheckSet(strings.NewReader(`policies:
 - {name: named, limit: 5, window: 1s}
 - {name: past, limit: 0, expires: 2029-01-01T00:00:00Z}
 - {name: sale, limit: 9, window: 1s, expires: 2031-01-01 01:00:00+01:00}`), limit.DefaultBounds())
@@ -66,7 +66,7 @@ func TestFileLeavesTemporaryPolicies(t *testing.T) {
 	if !slices.EqualFunc(notes, want, strings.HasPrefix) {
 		t.Errorf("the notes are %q, want %q", notes, want)
 	}
-	_, err = ReadSet(strings.NewReader("policies:\n- name: p\n  limit: 0\n  expires: 1h"), limit.DefaultBounds())
+	_, _, err = CheckSet(strings.NewReader("policies:\n- name: p\n  limit: 0\n  expires: 1h"), limit.DefaultBounds())
 	if err == nil || !strings.Contains(err.Error(), "(line 4): EXPIRES in a file must be a time") {
 		t.Errorf("a duration in a file: %v", err)
 	}

@@ -206,9 +206,6 @@ func (s *Session) Rest() {
 // nil if the session is open or was ended by Close.
 func (s *Session) Err() error { return s.err }
 
-// Proto returns the RESP version of replies, 2 or 3.
-func (s *Session) Proto() int { return s.out.Proto() }
-
 // SetProto sets the RESP version, starting with the running command's reply.
 func (s *Session) SetProto(version int) { s.out.proto = version }
 

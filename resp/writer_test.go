@@ -62,11 +62,15 @@ func (h writing) Command(_ *resp.Session, w *resp.Writer, _ [][]byte, _ int64) {
 func write(t *testing.T, proto int, write func(*resp.Writer)) string {
 	t.Helper()
 	lim := resp.DefaultLimits()
-	s := resp.NewSession(resp.ClientInfo{}, writing{&handler{}, write}, &lim, nil)
+	var got int
+	s := resp.NewSession(resp.ClientInfo{}, writing{&handler{}, func(w *resp.Writer) {
+		got = w.Proto()
+		write(w)
+	}}, &lim, nil)
 	s.SetProto(proto)
 	s.Received(copy(s.Buffer(), "x\r\n"))
 	s.Process(1)
-	if got := s.Proto(); got != proto {
+	if got != proto {
 		t.Errorf("Proto = %d, want %d", got, proto)
 	}
 	return string(s.Output())

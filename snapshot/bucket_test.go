@@ -74,7 +74,7 @@ func roundTrip(t rapid.TB, spec limit.Spec, b limit.Bucket, now int64, clock Clo
 // A decoded bucket makes the same decisions as the original, whatever the offset between the
 // writer's and the reader's clock.
 func TestBucketsKeepTheirState(t *testing.T) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		t.Run(a.String(), func(t *testing.T) {
 			rapid.Check(t, func(t *rapid.T) {
 				spec, b, last := drawBucket(t, a)
@@ -110,7 +110,7 @@ func isUnusedWindow(spec limit.Spec, b limit.Bucket, now int64) bool {
 // If the writer's or reader's clock steps back, a bucket gains no units and is still full after at
 // most one refill period.
 func TestClocksThatGoBack(t *testing.T) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		t.Run(a.String(), func(t *testing.T) {
 			rapid.Check(t, func(t *rapid.T) {
 				spec, b, last := drawBucket(t, a)

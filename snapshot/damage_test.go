@@ -51,8 +51,8 @@ func TestCutAtEveryByte(t *testing.T) {
 		for i, s := range f.slots {
 			sameSlot(t, s, slots[i])
 		}
-		if whole > 0 && f.reader.Offset() != last {
-			t.Errorf("cut at %d: offset %d, want %d", n, f.reader.Offset(), last)
+		if whole > 0 && f.reader.offset != last {
+			t.Errorf("cut at %d: offset %d, want %d", n, f.reader.offset, last)
 		}
 		if last == int64(n) && n > 0 {
 			if !errors.Is(f.err, io.EOF) || f.reader.Ended() {

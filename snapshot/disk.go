@@ -100,13 +100,12 @@ type Stats struct {
 	Corrupt        int64 // damaged sections and files
 	Loaded         int64 // records loaded into the store
 	NoRoom         int64 // records not loaded because the store was out of memory
-	TooLong        int64 // records not written because their key exceeds 768 KiB
 	Stopped        bool  // an error has stopped the journal, and writing has not resumed yet
 }
 
 type diskCounters struct {
-	journalRecords, journalBytes, syncs, saves, failures, torn, corrupt, tooLong, loaded, noRoom atomic.Int64
-	stopped                                                                                      atomic.Bool
+	journalRecords, journalBytes, syncs, saves, failures, torn, corrupt, loaded, noRoom atomic.Int64
+	stopped                                                                             atomic.Bool
 }
 
 // Disk persists a store's buckets as a snapshot and journals of the later changes. It starts no
@@ -166,7 +165,6 @@ func (d *Disk) Stats() Stats {
 		Corrupt:        c.corrupt.Load(),
 		Loaded:         c.loaded.Load(),
 		NoRoom:         c.noRoom.Load(),
-		TooLong:        c.tooLong.Load(),
 		Stopped:        c.stopped.Load(),
 	}
 }

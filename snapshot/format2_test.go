@@ -60,7 +60,7 @@ func sections(tb testing.TB, file []byte) (all [][]byte) {
 	tb.Helper()
 	r, err := NewReader(bytes.NewReader(file), sameClock)
 	for from := int64(0); err == nil; _, err = r.readSection() {
-		all, from = append(all, file[from:r.Offset()]), r.Offset()
+		all, from = append(all, file[from:r.offset]), r.offset
 	}
 	if !errors.Is(err, io.EOF) {
 		tb.Fatal(err)

@@ -145,7 +145,7 @@ func TestUpgrade(t *testing.T) {
 	if *rewrite {
 		s := startServer(t, newMemFS(), start)
 		s.fill(t, start)
-		if err := s.Save(start); err != nil {
+		if err := s.saveAll(start); err != nil {
 			t.Fatal(err)
 		}
 		s.take(t, "token-bucket-1", limit.TokenBucket, 5, start+second)

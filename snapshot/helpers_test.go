@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,7 +39,7 @@ func usedBucket(spec limit.Spec, units, at int64) (b limit.Bucket) {
 // oneOfEach returns a slot with a record of every kind.
 func oneOfEach() *Slot {
 	s := &Slot{Slot: 16383, Version: 7, Sequence: 300, Written: start + 5*second, LossAt: start - second}
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		b := usedBucket(testSpec(a), 30, start)
 		spec := testSpec(a)
 		limit.Decide(spec, spec, &b, start+second/3, limit.Request{Cost: 2})
@@ -148,4 +149,18 @@ func sameSlot(tb rapid.TB, got, want *Slot) {
 			tb.Errorf("record %d:\n got %s\nwant %s", i, g, w)
 		}
 	}
+}
+
+// rateAlgorithms returns the algorithms that limit a rate, which are all except Concurrency.
+func rateAlgorithms() []limit.Algorithm {
+	return slices.DeleteFunc(limit.AllAlgorithms(), func(a limit.Algorithm) bool { return a == limit.Concurrency })
+}
+
+// saveAll is like BeginSave, but returns only when the snapshot is complete or has failed.
+func (d *Disk) saveAll(now int64) error {
+	err := d.BeginSave(now)
+	for err == nil && d.compaction != nil {
+		err = d.stepCompaction(now, saveSlots)
+	}
+	return err
 }

@@ -60,12 +60,7 @@ func (d *Disk) create(name string, number uint64, now int64) (*sectionFile, erro
 
 // writeSlot writes records of one slot, together with its slot version and sequence.
 func (o *sectionFile) writeSlot(d *Disk, writeSlot uint16, lossAt int64, records []state.Record, now int64) error {
-	if slices.ContainsFunc(records, tooLong) {
-		// Skip oversized keys, because the Writer would reject the whole slot.
-		all := len(records)
-		records = slices.DeleteFunc(records, tooLong)
-		d.count.tooLong.Add(int64(all - len(records)))
-	}
+	records = slices.DeleteFunc(records, tooLong) // the Writer would reject the whole slot
 	m := d.meta(writeSlot)
 	return o.w.Slot(&Slot{
 		Slot: writeSlot, Version: m.Version, Sequence: m.Sequence, Written: now, LossAt: lossAt, Records: records,

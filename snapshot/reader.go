@@ -96,9 +96,6 @@ func (r *Reader) Ended() bool { return r.ended }
 // Counts returns statistics about the input read so far.
 func (r *Reader) Counts() Counts { return r.counts }
 
-// Offset returns the byte offset just after the last section read.
-func (r *Reader) Offset() int64 { return r.offset }
-
 // Next returns the next slot section, which is valid until the following call. It returns io.EOF
 // after the end section, or if the input ends between two sections; Ended distinguishes these
 // cases.

@@ -30,12 +30,3 @@ func (d *Disk) GoOn(now int64) {
 		_ = d.stepCompaction(now, saveSlots) // errors are reported through Events and Stats
 	}
 }
-
-// Save is like BeginSave, but returns only when the snapshot is complete or has failed.
-func (d *Disk) Save(now int64) error {
-	err := d.BeginSave(now)
-	for err == nil && d.compaction != nil {
-		err = d.stepCompaction(now, saveSlots)
-	}
-	return err
-}

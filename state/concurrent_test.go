@@ -36,7 +36,7 @@ func inParallel(f func(g int, r *rand.Rand), background ...func(r *rand.Rand)) {
 
 // Concurrent charges and refunds on one key neither lose nor create units.
 func TestOneKeyConcurrently(t *testing.T) {
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		t.Run(a.String(), func(t *testing.T) {
 			s := newStore(t)
 			spec := limit.Spec{Limit: 1000, Window: 366 * day, Burst: 1000, Algorithm: a}
@@ -143,7 +143,7 @@ func TestManyKeysConcurrently(t *testing.T) {
 // because a partial charge could only happen when the smaller bucket runs out.
 func TestTwoScopesStayEqual(t *testing.T) {
 	const pairs, least, most = 300, 10, 14
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		s := newStore(t)
 		asks := make([][]Ask, pairs)
 		taken := make([]atomic.Int64, pairs)

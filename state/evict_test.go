@@ -213,7 +213,7 @@ func TestFloodUnderEveryAlgorithm(t *testing.T) {
 			limit.Spec{Limit: 100, Window: day, Burst: 100},
 		},
 	}
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		spec := limit.Spec{Algorithm: a, Limit: 3, Window: 3600 * second, Burst: 3}
 		cases[a.String()] = floodCase{spec, spec}
 	}

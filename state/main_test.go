@@ -3,6 +3,7 @@ package state
 import (
 	"hash/fnv"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -169,4 +170,9 @@ func quick() bool { return raceDetector }
 // entries.
 func (sl *slot) ascend(visit func(h uint64, e *entry) bool) {
 	sl.tree.Scan(func(it item, _ struct{}) bool { return visit(uint64(it), sl.at(it.number())) })
+}
+
+// rateAlgorithms returns the algorithms that limit a rate, which are all except Concurrency.
+func rateAlgorithms() []limit.Algorithm {
+	return slices.DeleteFunc(limit.AllAlgorithms(), func(a limit.Algorithm) bool { return a == limit.Concurrency })
 }

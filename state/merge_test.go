@@ -82,7 +82,7 @@ func (g *gapTest) expectUsed(spec limit.Spec, want int64) {
 // Whichever copies are promoted, and whenever and however often they return, every unit counts once.
 func TestMergeCountsEachUnitOnce(t *testing.T) {
 	s := newStore(t)
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		t.Run(a.String(), rapid.MakeCheck(func(t *rapid.T) {
 			spec := limit.Spec{Algorithm: a, Limit: 10_000, Burst: 10_000, Window: 366 * day}
 			g, copies, charged := newGapTest(t, s), []slotCopy{{}}, int64(0)

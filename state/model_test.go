@@ -83,7 +83,7 @@ func modelSpecs() []limit.Spec {
 		{Limit: 1_000_000, Window: second, Burst: 10},
 		{Limit: 2, Window: 30 * day, Burst: 2},
 	}
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		specs = append(specs,
 			limit.Spec{Limit: 6, Window: 20 * second, Burst: 6, Algorithm: a},
 			limit.Spec{Limit: 12, Window: 3600 * second, Burst: 12, Algorithm: a})

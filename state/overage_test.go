@@ -61,24 +61,6 @@ func TestFirstUnitsOfAWindowBringItsLimit(t *testing.T) {
 	}
 }
 
-func TestSetIncludedLeavesAnEndedWindow(t *testing.T) {
-	o := newOwner(t, metered)
-	raise := func() {
-		o.SetIncluded(0, o.ask().Key, o.now, func(s limit.Spec) limit.Spec {
-			s.Limit += 100
-			return s.WithOverage(500)
-		})
-	}
-	raise() // there is no bucket yet
-	o.charge(1200)
-	raise()
-	o.wait(11 * day)
-	raise()
-	want := meteredUntilJanuary(1200)
-	want.Limit += 100
-	o.expectPrevious(want)
-}
-
 func TestOverageMakesNoQuotaCheapToEvict(t *testing.T) {
 	plain := limit.Spec{Algorithm: limit.FixedWindow, Limit: 1000, Burst: 1000, Window: day}
 	unlimited := plain.WithOverage(limit.UnlimitedOverage)

@@ -337,7 +337,7 @@ func TestStrictBucketsOfDeletedPolicy(t *testing.T) {
 // A data loss empties the slot's strict buckets, whether stored or not. Other buckets keep their
 // state.
 func TestLoss(t *testing.T) {
-	for a := range len(limit.Algorithms()) {
+	for a := range len(rateAlgorithms()) {
 		spec := limit.Spec{Limit: 10, Window: 100 * second, Burst: 10, Algorithm: limit.Algorithm(a)}
 		s := newStore(t)
 		known, unknown, keep := strict(ask("{x}known", spec)), strict(ask("{x}unknown", spec)), ask("{x}keep", spec)
@@ -382,7 +382,7 @@ func TestLoss(t *testing.T) {
 // Resetting a strict bucket after a data loss makes it full, whether it was stored or not. Sweeps
 // keep the full bucket until the loss no longer affects missing buckets.
 func TestResetAfterLoss(t *testing.T) {
-	for a := range len(limit.Algorithms()) {
+	for a := range len(rateAlgorithms()) {
 		spec := limit.Spec{Limit: 10, Window: 100 * second, Burst: 10, Algorithm: limit.Algorithm(a)}
 		s := newStore(t)
 		known, unknown := strict(ask("{x}known", spec)), strict(ask("{x}unknown", spec))

@@ -311,7 +311,7 @@ func TestFlush(t *testing.T) {
 func TestDecideDoesNotAllocate(t *testing.T) {
 	s := newStore(t)
 	now := start
-	for _, a := range limit.Algorithms() {
+	for _, a := range rateAlgorithms() {
 		spec := limit.Spec{Limit: 50, Window: second, Burst: 50, Algorithm: a}
 		key := []byte("key of " + a.String())
 		decide := func(cost int64) {

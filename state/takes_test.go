@@ -81,7 +81,7 @@ func TestGiveBackCreatesNoUnits(t *testing.T) {
 			t.Fatal(err)
 		}
 		var asks []Ask
-		for i, a := range limit.Algorithms() {
+		for i, a := range rateAlgorithms() {
 			asks = append(asks, ask(fmt.Sprintf("{%d}%d", i%2, i), limit.Spec{Limit: 6, Window: 6 * second, Burst: 6, Algorithm: a}))
 		}
 		all, now := make([][]*charge, len(asks)), start

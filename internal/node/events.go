@@ -101,7 +101,8 @@ func (n *Node) socketEvents() server.Events {
 		},
 		Panic: func(peer resp.ClientInfo, value any, stack []byte) {
 			n.stats.panics.Add(1)
-			n.log.Error("a command failed; its connection is closed", "addr", peer.RemoteAddr, "id", peer.ID, "panic", value, "stack", string(stack))
+			n.log.Error("a command failed; its connection is closed",
+				"command", peer.Failed, "addr", peer.RemoteAddr, "id", peer.ID, "panic", value, "stack", string(stack))
 		},
 	}
 }

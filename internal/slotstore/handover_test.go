@@ -19,7 +19,7 @@ func TestSlotsAreCopied(t *testing.T) {
 	var keys []string
 	for i := range 500 {
 		key := fmt.Sprintf("key-%d", i)
-		spec := limit.Spec{Limit: 1000, Window: 3600e9, Burst: 1000, Algorithm: limit.Algorithm(i % len(limit.Algorithms()))}
+		spec := limit.Spec{Limit: 1000, Window: 3600e9, Burst: 1000, Algorithm: limit.Algorithm(i % int(limit.Concurrency))}
 		for range i%7 + 1 {
 			if _, err := from.buckets.Decide([]byte(key), spec, limit.Request{Cost: int64(i%50) + 1}, here); err != nil {
 				t.Fatal(err)

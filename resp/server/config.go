@@ -113,12 +113,10 @@ const (
 	ReasonShutdown  Reason = "shutdown"  // closed by Shutdown or Dismiss
 	ReasonClients   Reason = "clients"   // refused because MaxClients was reached
 	ReasonPerAddr   Reason = "per_addr"  // refused because MaxClientsPerAddr was reached
-	ReasonAccept    Reason = "accept"    // the accept system call failed
 )
 
 // Events holds optional callbacks for connection events. They must be safe for concurrent use.
 type Events struct {
-	Opened  func(resp.ClientInfo)
 	Closed  func(resp.ClientInfo, Reason)
 	Refused func(addr string, why Reason)
 	// Began is called with the first input of a connection, after any TLS. input is valid only during the call.

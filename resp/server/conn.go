@@ -95,12 +95,9 @@ func (c *conn) serve() {
 	c.end(reason)
 }
 
-// begin calls Events.Opened for a new connection and performs any TLS handshake. It returns the
-// reason to close the connection, or "" to continue.
+// begin performs any TLS handshake of a new connection. It returns the reason to close the connection, or "" to
+// continue.
 func (c *conn) begin() Reason {
-	if c.server.cfg.Events.Opened != nil {
-		c.server.cfg.Events.Opened(c.session.Info())
-	}
 	if c.session.Err() != nil {
 		return c.process()
 	}

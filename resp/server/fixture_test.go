@@ -30,7 +30,6 @@ type fixture struct {
 	handler *handler
 	cfg     server.Config
 	addr    string // TCP address that dial connects to
-	opened  chan resp.ClientInfo
 	closed  chan server.Reason
 	refused chan server.Reason
 	panics  chan resp.ClientInfo
@@ -43,7 +42,6 @@ func newFixture(tb testing.TB, change ...func(*server.Config)) *fixture {
 	const events = 100 // channel capacity; more events than any test reads
 	f := &fixture{
 		handler: newHandler(),
-		opened:  make(chan resp.ClientInfo, events),
 		closed:  make(chan server.Reason, events),
 		refused: make(chan server.Reason, events),
 		panics:  make(chan resp.ClientInfo, events),
@@ -54,7 +52,6 @@ func newFixture(tb testing.TB, change ...func(*server.Config)) *fixture {
 	f.cfg.Now = func() int64 { return time.Now().UnixNano() }
 	f.cfg.Deadline = func(from time.Duration) time.Time { return time.Now().Add(from) }
 	f.cfg.Events = server.Events{
-		Opened:  func(peer resp.ClientInfo) { report(f.opened, peer) },
 		Closed:  func(_ resp.ClientInfo, reason server.Reason) { report(f.closed, reason) },
 		Refused: func(_ string, reason server.Reason) { report(f.refused, reason) },
 		Accept:  func(err error) { report(f.errs, err) },

@@ -27,7 +27,7 @@ type polledSocket struct {
 }
 
 // Adopt lets an event loop serve nc for another protocol, or returns nil. Such a connection counts against
-// no limit, and outlasts Shutdown. The result's type is internal and may change.
+// no limit, and outlasts Shutdown.
 func (s *Server) Adopt(nc net.Conn) polled.Socket {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,8 +19,8 @@ func TestServe(t *testing.T) {
 	if want := (server.Stats{Clients: 1, Accepted: 1, BytesRead: 14}); st != want {
 		t.Errorf("stats %+v, want %+v", st, want)
 	}
-	if peer := next(t, f.opened); peer.ID != 1 || peer.RemoteAddr != p.LocalAddr().String() {
-		t.Errorf("opened %+v", peer)
+	if all := f.Clients(); len(all) != 1 || all[0].ID != 1 || all[0].RemoteAddr != p.LocalAddr().String() {
+		t.Errorf("clients %+v", all)
 	}
 	p.roundTrip("PING\r\nECHO \"a b\"\r\n"+pings(3), "+PONG\r\n$3\r\na b\r\n"+pongs(3))
 	p.roundTrip("QUIT\r\n", "+OK\r\n")

@@ -23,7 +23,7 @@ func line(after time.Duration, host int, request string) string {
 func run(t *testing.T, log string, policies ...string) *Report {
 	t.Helper()
 	file := "policies: [" + strings.Join(policies, ",") + "]"
-	rules, err := policy.ReadSet(strings.NewReader(file), limit.DefaultBounds())
+	rules, _, err := policy.CheckSet(strings.NewReader(file), limit.DefaultBounds())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ const checked = "domain: shop\npolicies: true\n"
 // setPolicies replaces the policies by a YAML list. The client acme has the tier pro and the API key "secret".
 func (n *testNode) setPolicies(tb testing.TB, list string) {
 	tb.Helper()
-	rules, err := policy.ReadSet(strings.NewReader("policies:\n"+list), limit.DefaultBounds())
+	rules, _, err := policy.CheckSet(strings.NewReader("policies:\n"+list), limit.DefaultBounds())
 	if err != nil {
 		tb.Fatal(err)
 	}

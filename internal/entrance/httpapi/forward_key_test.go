@@ -18,7 +18,7 @@ func withCustomer(tb testing.TB, secrets ...string) *testServer {
 	tb.Helper()
 	s := newTestServer(tb)
 	const plan = "policies: [{name: pro, tier: pro, endpoint: POST /login, limit: 100, window: 1h}]"
-	rules, err := policy.ReadSet(strings.NewReader(plan), limit.DefaultBounds())
+	rules, _, err := policy.CheckSet(strings.NewReader(plan), limit.DefaultBounds())
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 func serverWith(t *testing.T, policies ...string) *testServer {
 	t.Helper()
 	text := "policies: [{" + strings.Join(policies, "}, {") + "}]"
-	rules, err := policy.ReadSet(strings.NewReader(text), limit.DefaultBounds())
+	rules, _, err := policy.CheckSet(strings.NewReader(text), limit.DefaultBounds())
 	if err != nil {
 		t.Fatal(err)
 	}

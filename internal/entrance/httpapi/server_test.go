@@ -79,7 +79,7 @@ func testAccess(authorization string, _ func() string) (access.User, error) {
 
 func newTestServer(tb testing.TB) *testServer {
 	tb.Helper()
-	rules, err := policy.ReadSet(strings.NewReader(testPolicies), limit.DefaultBounds())
+	rules, _, err := policy.CheckSet(strings.NewReader(testPolicies), limit.DefaultBounds())
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 func TestPreviousWindow(t *testing.T) {
 	s := newTestServer(t)
 	const file = "policies: [{name: day, limit: 9, window: 1d, algo: fixed-window, overage: 5}]"
-	rules, err := policy.ReadSet(strings.NewReader(file), limit.DefaultBounds())
+	rules, _, err := policy.CheckSet(strings.NewReader(file), limit.DefaultBounds())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func TestPreviousWindow(t *testing.T) {
 func TestUsageHasThePrice(t *testing.T) {
 	s := newTestServer(t)
 	const file = "policies: [{name: day, limit: 9, window: 1d, cost: price}, {name: embed, endpoint: /embed, price: 5}]"
-	rules, err := policy.ReadSet(strings.NewReader(file), limit.DefaultBounds())
+	rules, _, err := policy.CheckSet(strings.NewReader(file), limit.DefaultBounds())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,8 @@ func must[T any](value T, err error) T {
 
 // viewOf returns the policies in a YAML list.
 func viewOf(list string) *policy.View {
-	return (&policy.View{}).Set(must(policy.ReadSet(strings.NewReader("policies: ["+list+"]"), limit.DefaultBounds()))...)
+	set, _, err := policy.CheckSet(strings.NewReader("policies: ["+list+"]"), limit.DefaultBounds())
+	return (&policy.View{}).Set(must(set, err)...)
 }
 
 func recordsOf(changes ...policy.RecordChange) *policy.Records {
