@@ -26,7 +26,7 @@ func TestBackupKeep(t *testing.T) {
 		deleted     []string
 	}{
 		{"4", "", 0, 1, []string{abandoned}},
-		{"3", "old server", 0, 1, []string{abandoned, oldest}},
+		{"3", "report fails", 0, 1, []string{abandoned, oldest}},
 		{"1", "", 0, 1, []string{abandoned, oldest, old, future}},
 		{"1", "cut off", 1, 0, nil},
 		{"1", "incomplete", 0, 1, nil},
@@ -42,8 +42,8 @@ func TestBackupKeep(t *testing.T) {
 		var reported atomic.Bool
 		got := runAgainst(t, func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == adminapi.BackupSavedPath {
-				if reported.Store(true); test.story == "old server" {
-					w.WriteHeader(http.StatusMethodNotAllowed)
+				if reported.Store(true); test.story == "report fails" {
+					w.WriteHeader(http.StatusForbidden)
 				}
 				return
 			}

@@ -100,8 +100,7 @@ func (r *redisClient) moves(ctx context.Context) (now moveStatus, _ error) {
 	now = moveStatus{leader: fields["leader"], rebalance: fields["rebalance"]}
 	now.owned, _ = strconv.Atoi(fields["slots_owned"]) // a node that has the next field has this one too
 	if now.left, err = strconv.Atoi(fields["slots_to_move"]); err != nil || now.left < 0 {
-		return now, errors.New("this node does not report how many slots have to move: connect to a member, " +
-			"or upgrade the node")
+		return now, errors.New("this node does not report how many slots have to move: connect to a member")
 	}
 	return now, nil
 }

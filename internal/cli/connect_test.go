@@ -172,7 +172,7 @@ func TestWaitingForSlots(t *testing.T) {
 		{"drain", []int{200}, true, 10, 0, "is drained"},
 		{"drain", []int{200}, true, 0, 2, "none has moved for 1m"},
 		{"drain", []int{200}, false, 0, 2, "no longer draining"},
-		{"drain", []int{405}, false, 0, 1, "older than release 0.6.0"},
+		{"drain", []int{405}, false, 0, 1, "check that --url is the server's --admin-addr"},
 		{"remove", []int{503, 200}, true, 10, 0, "is removed"},
 		{"remove", []int{503}, true, 0, 2, "until rlserver cluster undrain"},
 		{"remove", []int{503}, false, 0, 1, "try again"},

@@ -2,13 +2,10 @@ package cli
 
 import (
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/request/httprate"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
@@ -110,28 +107,6 @@ func TestRemediesEraseOnlyTheCause(t *testing.T) {
 	}
 	if got := o.usedPolicies("c1", "rate", "month"); got != "month" {
 		t.Errorf("the remedies %q leave %q, want month", remedies, got)
-	}
-}
-
-// Release 0.3.0 resets all of a client's buckets, whatever the policy is.
-func TestNarrowResetIsNotSentToAnOlderServer(t *testing.T) {
-	resets := make(chan string, 2)
-	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		client := r.URL.Query().Get("client")
-		if r.URL.Path == adminapi.ResetPath {
-			resets <- client
-			fmt.Fprint(w, `{"changed": 1}`)
-			return
-		}
-		left := map[string]int{"paying": 60, "new": 100}[client]
-		fmt.Fprintf(w, `{"verdict": "Denied.", "reset": {"possible": true}, "rows": [
-			{"policy": "rate", "limit": 3, "remaining": 0}, {"policy": "month", "limit": 100, "remaining": %d}]}`, left)
-	}))
-	defer old.Close()
-	runAt(t, old.URL, "reset", "paying", "--policy", "rate").has(t, 1, "would also reset month", "RL.RESET")
-	runAt(t, old.URL, "reset", "new", "--policy", "rate").has(t, 0, "")
-	if len(resets) != 1 || <-resets != "new" {
-		t.Error("want only the reset of the client that has no other count")
 	}
 }
 
