@@ -35,8 +35,8 @@ func TestPolicyPasswords(t *testing.T) {
 	apply(map[string]string{adminPasswordVariable: "b"}, "--password-file", right).expect(t, 0, "nothing to change", "")
 	h.run(t, "", "export", "--password-file", readers, "--user", "reader").expect(t, 0, "name: a", "")
 	commented := servertest.WriteFile(t, "commented", "# changed in January\na\n")
-	apply(nil, "--password-file", commented).expect(t, 1, "", commented+": line 1: the secret seems to have a comment")
-	apply(map[string]string{"RLSERVER_CLI_PASSWORD_FILE": commented}).expect(t, 1, "", commented+": line 2: the line is ignored")
+	apply(nil, "--password-file", commented).expect(t, 1, "", commented+": line 1: a comment stands")
+	apply(map[string]string{"RLSERVER_CLI_PASSWORD_FILE": commented}).expect(t, 1, "", commented+": line 1: a comment stands")
 
 	apply(map[string]string{adminPasswordVariable: "a"}, "--url", "http://192.0.2.1:8379").
 		expect(t, 1, "", "the password is not sent to 192.0.2.1:8379")

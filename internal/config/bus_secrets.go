@@ -32,6 +32,18 @@ type busSecret struct {
 	report activity.Secret
 }
 
+// accepted returns the values, and further forms of the later ones. An editor leaves a byte order mark at the start of
+// the file when the values swap places, so a node in the next round has the mark before the other value.
+func (s *busSecret) accepted() []string {
+	all := slices.Clone(s.values)
+	if len(all) > 0 && strings.HasPrefix(all[0], byteOrderMark) {
+		for _, value := range s.values[1:] {
+			all = append(all, byteOrderMark+value)
+		}
+	}
+	return all
+}
+
 // readSecrets reads the files of the secrets, and puts them into effect unless either has a mistake.
 func (c *Cluster) readSecrets() error {
 	cluster, err1 := readBusSecret("cluster", c.secretFile)
@@ -96,9 +108,9 @@ func readBusSecret(kind, name string) (busSecret, error) {
 	if err != nil {
 		return busSecret{}, err
 	}
-	if parsed.written = parsed.values[0]; parsed.written != firstLine(file.Text) {
-		parsed.warnings = append(parsed.warnings, name+": line 1: the file has a byte order mark or is UTF-16; "+
-			"these bytes count as part of the secret, so every process needs an exact copy")
+	if input.HasMark(file.Raw) {
+		parsed.warnings = append(parsed.warnings, name+": line 1: the file has a byte order mark, "+
+			"which counts as part of the secret, so every process needs an exact copy")
 	}
 	report := activity.Secret{Name: kind, Several: len(parsed.values) > 1}
 	for _, value := range parsed.values {
@@ -117,5 +129,5 @@ func checkBusSecret(secret, where string) error {
 		return fmt.Errorf("%s: the secret must have at least %d bytes, got %d; `head -c 32 /dev/urandom | base64` makes one",
 			where, minClusterSecret, len(secret))
 	}
-	return CheckSecret(secret, where)
+	return checkLength(secret, where)
 }

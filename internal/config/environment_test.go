@@ -27,8 +27,8 @@ func TestVariablesFromFiles(t *testing.T) {
 			t.Errorf("%q: got %q", form, []string{cfg.Addr, cfg.NodeName, cfg.HTTPAddr, cfg.Cluster.Dir})
 		}
 		for user, password := range map[string]string{"default": "app", "admin": "root"} {
-			if !logsIn(cfg, user, password) || !logsIn(cfg, user, saved(password)) || logsIn(cfg, user, saved("")) {
-				t.Errorf("%q: %s does not have exactly the two passwords", form, user)
+			if !logsIn(cfg, user, password) || logsIn(cfg, user, saved(password)) || logsIn(cfg, user, saved("")) {
+				t.Errorf("%q: %s does not have exactly the password without its line end", form, user)
 			}
 		}
 		for _, name := range []string{"RLSERVER_PASSWORD", "RLSERVER_ACL_FILE"} {

@@ -139,18 +139,18 @@ func TestConfigLines(t *testing.T) {
 	}
 }
 
-func TestPasswordAlsoWorksAsWritten(t *testing.T) {
+func TestPasswordHasNoQuotesOrMark(t *testing.T) {
 	cfg := mustParse(t, "--config", servertest.WriteFile(t, "conf", `password "x #y" # comment`), "--admin-password-file", servertest.WriteFile(t, "pw", "\ufeffz\n"))
 	for login, want := range map[[2]string]bool{
-		{"default", "x #y"}: true, {"default", `"x #y"`}: true, {"default", `"x`}: false, {"default", ""}: false,
-		{"admin", "z"}: true, {"admin", "\ufeffz"}: true, {"admin", "x #y"}: false,
+		{"default", "x #y"}: true, {"default", `"x #y"`}: false, {"default", `"x`}: false, {"default", ""}: false,
+		{"admin", "z"}: true, {"admin", "\ufeffz"}: false, {"admin", "x #y"}: false,
 	} {
 		if got := logsIn(cfg, login[0], login[1]); got != want {
 			t.Errorf("%q: got %v, want %v", login, got, want)
 		}
 	}
 	cfg = mustParse(t, "--config", servertest.WriteFile(t, "conf", `password "old one"`), "--password", "new")
-	if logsIn(cfg, "default", `"old one"`) {
+	if logsIn(cfg, "default", "old one") {
 		t.Error("the file's password works although a flag overrides it")
 	}
 }

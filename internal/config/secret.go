@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/input"
@@ -13,15 +12,6 @@ const hidden = "(hidden)"
 
 // maxSecret is the longest secret in bytes.
 const maxSecret = 4096
-
-// commentMark is what begins a comment in the usual formats. A secret's file has no comments beside a value.
-const commentMark = `(#|//|/\*|;|--)`
-
-var (
-	commentLine = regexp.MustCompile(`^` + commentMark)
-	// A mark alone is no comment, because generated passwords have such characters. They have no white space.
-	commentInSecret = regexp.MustCompile(`^\x{feff}?` + commentMark + `.*\s|\s` + commentMark + `|\s\(|#\s`)
-)
 
 // secretValue is a flag value that is never printed.
 type secretValue string
@@ -39,15 +29,6 @@ func (s *secretValue) Set(text string) error {
 	return nil
 }
 
-// PasswordForms returns the passwords that text from a flag or the environment can mean. The first
-// has no line end or byte order mark. If that differs from text, text is the second.
-func PasswordForms(text string) []string {
-	if trimmed := trimLine(text); trimmed != text && trimmed != "" {
-		return []string{trimmed, text}
-	}
-	return []string{text}
-}
-
 // ParsePassword returns the password that a flag or a variable holds, without a line end or byte order mark.
 // The argument where names its source in the error.
 func ParsePassword(text, where string) (string, error) {
@@ -55,31 +36,20 @@ func ParsePassword(text, where string) (string, error) {
 	if err := input.CheckSecretValue(password); err != nil {
 		return "", fmt.Errorf("%s: %w", where, err)
 	}
-	return password, CheckSecret(password, where)
-}
-
-// firstLine returns the bytes before the first line end.
-func firstLine(raw []byte) string {
-	line, _, _ := strings.Cut(string(raw), "\n")
-	return strings.TrimSuffix(line, "\r")
+	return password, checkLength(password, where)
 }
 
 // secretWarnings returns a warning if a secret probably has unintended characters.
 func secretWarnings(secret, where string) []string {
-	switch {
-	case strings.Trim(secret, " \t\r\n\"'") != secret:
+	if strings.Trim(secret, " \t\r\n\"'") != secret {
 		return []string{where + ": the secret starts or ends with white space or a quote, which counts as part of it"}
-	case input.IsTemplate(secret):
-		return []string{where + ": the secret looks like a template variable that was not replaced"}
-	case commentInSecret.MatchString(secret):
-		return []string{where + ": the secret seems to have a comment, which counts as part of it"}
 	}
 	return nil
 }
 
-// CheckSecret refuses a secret that is blank or longer than 4096 bytes (maxSecret). The argument
+// checkLength refuses a secret that is blank or longer than 4096 bytes (maxSecret). The argument
 // where names the secret's source in the error.
-func CheckSecret(secret, where string) error {
+func checkLength(secret, where string) error {
 	switch {
 	case strings.TrimSpace(secret) == "":
 		return fmt.Errorf("%s: the password is empty", where)

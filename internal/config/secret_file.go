@@ -20,25 +20,18 @@ const (
 // secretFile is the content of a password file, or of a file with a secret of the bus.
 type secretFile struct {
 	values   []string // the one in use, and then those that are accepted too
-	written  string   // the first line as it is on disk, with its byte order mark for example
 	warnings []string
 }
 
 // ReadSecrets returns the first line of a password file, and then the values of its lines `also-accept VALUE`.
 // It also returns the file's probable mistakes.
 func ReadSecrets(name string) (values, warnings []string, err error) {
-	file, err := readPasswordFile(name)
-	return file.values, file.warnings, err
-}
-
-func readPasswordFile(name string) (secretFile, error) {
 	file, err := input.ReadFile(name)
 	if err != nil {
-		return secretFile{}, err
+		return nil, nil, err
 	}
-	parsed, err := parseSecrets(string(file.Text), name, CheckSecret)
-	parsed.written = firstLine(file.Raw)
-	return parsed, err
+	parsed, err := parseSecrets(string(file.Text), name, checkLength)
+	return parsed.values, parsed.warnings, err
 }
 
 // parseSecrets reads lines that end with \n. Each value must pass check. name stands for the file in messages.
@@ -47,7 +40,14 @@ func parseSecrets(text, name string, check func(value, where string) error) (sec
 	for i, line := range strings.Split(text, "\n") {
 		where := fmt.Sprintf("%s: line %d", name, i+1)
 		if i > 0 && !strings.HasPrefix(simplified(line), alsoAccept) {
-			file.ignore(line, where)
+			switch {
+			case input.IsBlankOrComment(line):
+			case input.IsHeading(file.values[0]):
+				return secretFile{}, fmt.Errorf("%s: line 1: this seems to be a comment or heading, because line %d "+
+					"has text too; put the secret first, and begin the other lines with #", name, i+1)
+			default:
+				file.ignore(where)
+			}
 			continue
 		}
 		value, exact := line, true
@@ -64,6 +64,9 @@ func parseSecrets(text, name string, check func(value, where string) error) (sec
 			continue
 		case len(file.values) == maxValues:
 			return secretFile{}, fmt.Errorf("%s: a file may have at most %d values; remove the old ones", where, maxValues)
+		}
+		if err := input.CheckSecretLine(value); err != nil {
+			return secretFile{}, fmt.Errorf("%s: %w", where, err)
 		}
 		if err := check(value, where); err != nil {
 			return secretFile{}, err
@@ -85,10 +88,8 @@ func (f *secretFile) add(value, where string) {
 }
 
 // ignore warns of a later line that may be meant as a value.
-func (f *secretFile) ignore(line, where string) {
-	line = strings.TrimSpace(simplified(line))
-	isText := line != "" && !commentLine.MatchString(line)
-	if isText && len(f.warnings) < maxValues { // a wrong file may have thousands of lines
+func (f *secretFile) ignore(where string) {
+	if len(f.warnings) < maxValues { // a wrong file may have thousands of lines
 		f.warnings = append(f.warnings, where+": the line is ignored, because the secret is line 1; "+
 			"write `also-accept VALUE` to accept a further value, or begin a comment with #")
 	}
@@ -98,18 +99,6 @@ func (f *secretFile) ignore(line, where string) {
 func simplified(line string) string {
 	line = strings.ReplaceAll(strings.ReplaceAll(line, "\x00", ""), "_", "-")
 	return strings.ToLower(strings.TrimLeft(line, " \t"+byteOrderMark))
-}
-
-// accepted returns the values, and further forms of the later ones. An editor leaves a byte order mark at the start of
-// the file when the values swap places, so whoever takes the first line as it is gets the mark with either value.
-func (f *secretFile) accepted() []string {
-	all := slices.Clone(f.values)
-	if strings.HasPrefix(f.written, byteOrderMark) {
-		for _, value := range f.values[1:] {
-			all = append(all, byteOrderMark+value)
-		}
-	}
-	return all
 }
 
 func overlap(some, others []string) bool {

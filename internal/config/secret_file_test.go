@@ -2,6 +2,8 @@ package config
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -81,9 +83,9 @@ func TestReloadRefusesAValueWithTwoRoles(t *testing.T) {
 	}
 }
 
-func TestSpellingsOfAPasswordAreNoSpares(t *testing.T) {
+func TestLaterValuesAreSpares(t *testing.T) {
 	c := mustParse(t, "--password-file", servertest.WriteFile(t, "password", "\ufeffnew\nalso-accept old\n"))
-	for password, want := range map[string]bool{"new": false, "\ufeffnew": false, "old": true, "\ufeffold": true} {
+	for password, want := range map[string]bool{"new": false, "old": true} {
 		user, ok := c.userList.users.Authenticate([]byte("default"), []byte(password))
 		if !ok || user.UsedSpare() != want {
 			t.Errorf("%q: accepted: %t, spare: %t", password, ok, user.UsedSpare())
@@ -95,66 +97,122 @@ func FuzzBusSecretIsTheFirstLine(f *testing.F) {
 	f.Add("0123456789abcdef\r\nalso-accept fedcba9876543210\r")
 	f.Fuzz(func(t *testing.T, text string) {
 		got, err := readBusSecret("cluster", servertest.WriteFile(t, "secret", text))
-		if err == nil && got.values[0] != firstLine([]byte(text)) {
+		first, _, _ := strings.Cut(text, "\n")
+		if err == nil && got.values[0] != strings.TrimSuffix(first, "\r") {
 			t.Errorf("got %q", got.values)
 		}
 	})
 }
 
-func TestSecretFilesWarnOfCommentsAndIgnoredLines(t *testing.T) {
-	const comment, ignored, words = ": the secret seems to have a comment", ": the line is ignored", ": the value has several words"
-	for text, want := range map[string][]string{
-		"# changed in January\nSECRET\n":            {"line 1" + comment, "line 2" + ignored},
-		"# changed in January\n":                    {"line 1" + comment},
-		"\ufeff#changed in January\r\n":             {"line 1" + comment},
-		"// changed in January":                     {"line 1" + comment},
-		"; changed in January":                      {"line 1" + comment},
-		"#SECRET\nSECRET2\n":                        {"line 2" + ignored},
-		"Changed in January\n\nSECRET\n":            {"line 3" + ignored},
-		"SECRET # since January\n":                  {"line 1" + comment},
-		"SECRET\t#January\n":                        {"line 1" + comment},
-		"SECRET# since January\n":                   {"line 1" + comment},
-		"SECRET (since January)\n":                  {"line 1" + comment},
-		"SECRET\nalso-accept SECRET2 # until March": {"line 2" + comment},
-		"SECRET\nalso-accept SECRET2 -- old":        {"line 2" + comment},
-		"SECRET\nalso-accept SECRET2 until March":   {"line 2" + words},
-		"SECRET\nalso accept SECRET2\n":             {"line 2" + ignored},
-		"SECRET\nalso\u2013accept SECRET2\n":        {"line 2" + ignored},
-		"SECRET\naccept SECRET2\nSECRET3":           {"line 2" + ignored, "line 3" + ignored},
+// secretFileFlags returns the flags that name the file, for each kind of secret.
+func secretFileFlags(t *testing.T, name string) [][]string {
+	t.Helper()
+	other := servertest.WriteFile(t, "other", "another-secret-of-the-bus")
+	return [][]string{
+		{"--password-file", name}, {"--admin-password-file", name}, {"--cluster-secret-file", name},
+		{"--gateway-secret-file", name, "--cluster-secret-file", other},
+	}
+}
 
-		"SECRET\n\n \t\r\n# also-accept SECRET2\n  // a note\n": nil,
-		"#SECRET;a//b--c(d#\n":                       nil,
-		"SECRET of words\nalso-accept SECRET2 too\n": nil,
+func TestSecretFilesRefuseCommentsAndVariables(t *testing.T) {
+	const comment, follows, variable = ": a comment stands", ": a comment follows", ": a variable or placeholder"
+	const heading = "line 1: this seems to be a comment or heading"
+	for text, want := range map[string]string{
+		"# changed in January\nSECRET\n":                  "line 1" + comment,
+		"\ufeff#changed in January\r\n":                   "line 1" + comment,
+		"\xff\xfe" + inUTF16("# January\r\nSECRET\r\n"):   "line 1" + comment,
+		"  // changed in January":                         "line 1" + comment,
+		"; changed in January":                            "line 1" + comment,
+		"#changed-in-January":                             "line 1" + comment,
+		"#changed-in-January-2026\nSECRET\n":              heading,
+		"Changed in January\n\nSECRET\n":                  heading,
+		"[secret-of-January]\nSECRET\n":                   heading,
+		"SECRET # since January\n":                        "line 1" + follows,
+		"SECRET\t#January\n":                              "line 1" + follows,
+		"SECRET# since January\n":                         "line 1" + follows,
+		"SECRET (since January)\n":                        "line 1" + follows,
+		"SECRET\nalso-accept SECRET2 # until January":     "line 2" + follows,
+		"SECRET\nalso-accept SECRET2 -- old":              "line 2" + follows,
+		"SECRET\nalso-accept # none since January":        "line 2" + comment,
+		"${January}\n":                                    "line 1" + variable,
+		"\xff\xfe" + inUTF16("${January}\r\n"):            "line 1" + variable,
+		"SECRET\n\nalso-accept {{ password_of_January }}": "line 3" + variable,
 	} {
-		text = strings.ReplaceAll(text, "SECRET", "hunter2-0123456789")
-		for _, flag := range []string{"--password-file", "--admin-password-file", "--cluster-secret-file", "--gateway-secret-file"} {
-			name := servertest.WriteFile(t, "secret", text)
-			args := []string{flag, name}
-			if flag == "--gateway-secret-file" {
-				args = append(args, "--cluster-secret-file", servertest.WriteFile(t, "other", "another-secret-of-the-bus"))
-			}
-			got := slices.DeleteFunc(mustParse(t, args...).warnings(), func(w string) bool { return strings.Contains(w, "byte order") })
-			fits := func(got, want string) bool {
-				return strings.Contains(got, name+": "+want) && !strings.Contains(got, "hunter2") && !strings.Contains(got, "January")
-			}
-			if !slices.EqualFunc(got, want, fits) {
-				t.Errorf("%s %q: got %q, want %q", flag, text, got, want)
+		name := servertest.WriteFile(t, "secret", strings.ReplaceAll(text, "SECRET", "hunter2-0123456789"))
+		for _, args := range secretFileFlags(t, name) {
+			_, err := Parse(args, environ(nil), io.Discard)
+			got := fmt.Sprint(err)
+			showsLine := strings.Contains(got, "hunter2") || strings.Contains(got, "January")
+			if !strings.Contains(got, name+": "+want) || showsLine {
+				t.Errorf("%s %q: got %s, want %s", args[0], text, got, want)
 			}
 		}
 	}
 }
 
-func TestReloadWarnsOfAComment(t *testing.T) {
+func TestOtherPasswordsRefuseVariables(t *testing.T) {
+	for _, c := range []struct{ variable, text, place string }{
+		{"RLSERVER_CONFIG", "\npassword ${January}", "file: line 2: "},
+		{"RLSERVER_CONFIG", `admin-password "$(cat January)"`, "file: line 1: "},
+		{"RLSERVER_ACL_FILE", "\nuser ops on >right >${January} ~* +@all", "line 2: user ops: word 3: "},
+		{"RLSERVER_PASSWORD", "$(January)\n", "RLSERVER_PASSWORD: "},
+	} {
+		if c.variable != "RLSERVER_PASSWORD" {
+			c.text = servertest.WriteFile(t, "file", c.text)
+		}
+		_, err := parseEnvironment(map[string]string{c.variable: c.text})
+		got := fmt.Sprint(err)
+		if !strings.Contains(got, c.place) || !strings.Contains(got, "a variable") || strings.Contains(got, "January") {
+			t.Errorf("%s: got %s, want %s", c.variable, got, c.place)
+		}
+	}
+}
+
+func TestSecretFilesWarnOfIgnoredLines(t *testing.T) {
+	const ignored, words = ": the line is ignored", ": the value has several words"
+	for text, want := range map[string][]string{
+		"SECRET\nalso-accept SECRET2 until March": {"line 2" + words},
+		"SECRET\nalso accept SECRET2\n":           {"line 2" + ignored},
+		"SECRET\nalso\u2013accept SECRET2\n":      {"line 2" + ignored},
+		"SECRET\naccept SECRET2\nSECRET3":         {"line 2" + ignored, "line 3" + ignored},
+		"//SECRETSECRET\nSECRET\n":                {"line 2" + ignored}, // two lines of base64
+
+		"SECRET\n\n \t\r\n# also-accept SECRET2\n  // a note\n": nil,
+		"#SECRET;a//b--c(d#\n":                       nil,
+		"SECRET of words\nalso-accept SECRET2 too\n": nil,
+	} {
+		name := servertest.WriteFile(t, "secret", strings.ReplaceAll(text, "SECRET", "hunter2-0123456789"))
+		fits := func(got, want string) bool {
+			return strings.Contains(got, name+": "+want) && !strings.Contains(got, "hunter2")
+		}
+		for _, args := range secretFileFlags(t, name) {
+			if got := mustParse(t, args...).warnings(); !slices.EqualFunc(got, want, fits) {
+				t.Errorf("%s %q: got %q, want %q", args[0], text, got, want)
+			}
+		}
+	}
+}
+
+func TestReloadRefusesCommentsAndVariables(t *testing.T) {
 	password, secret := servertest.WriteFile(t, "a", "hunter2"), servertest.WriteFile(t, "b", "0123456789abcdef")
 	c := mustParse(t, "--password-file", password, "--cluster-secret-file", secret)
-	servertest.ReplaceFile(t, password, []byte("hunter2 # since January"))
+	users, before := NewUsers(c), c.Cluster.secrets.Load()
+	for _, text := range []string{"# rlserver password\nhunter2", "${RLSERVER_PASSWORD}"} {
+		servertest.ReplaceFile(t, password, []byte(text))
+		servertest.ReplaceFile(t, secret, []byte(text))
+		if _, err := c.Cluster.ReloadSecrets(); err == nil || c.Cluster.secrets.Load() != before {
+			t.Errorf("%q has become the secret of the bus", text)
+		}
+		err := users.Reload()
+		if _, ok := users.Current().Authenticate([]byte("default"), []byte("hunter2")); !ok || err == nil {
+			t.Errorf("%q has become the password", text)
+		}
+	}
+
+	servertest.ReplaceFile(t, password, []byte("hunter2\nalso accept hunter3"))
 	servertest.ReplaceFile(t, secret, []byte("0123456789abcdef\nalso accept fedcba9876543210"))
-	users := NewUsers(c)
 	warnings, err := c.Cluster.ReloadSecrets()
 	if err := errors.Join(err, users.Reload()); err != nil || len(warnings) != 1 || len(users.Warnings()) != 1 {
 		t.Errorf("got %q and %q, %v", warnings, users.Warnings(), err)
-	}
-	if _, ok := users.Current().Authenticate([]byte("default"), []byte("hunter2 # since January")); !ok {
-		t.Error("the whole line is not the password")
 	}
 }

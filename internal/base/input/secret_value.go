@@ -4,6 +4,7 @@ import (
 	"errors"
 	"regexp"
 	"strings"
+	"unicode/utf8"
 )
 
 // commentMark is what begins a comment in the usual formats.
@@ -15,6 +16,11 @@ var (
 	// bareComment matches such lines as #password and #-----.
 	bareComment     = regexp.MustCompile(`^[#;][\pL#;_=*-]*$`)
 	trailingComment = regexp.MustCompile(`\s` + commentMark + `|\s\(|#\s`)
+	commentLine     = regexp.MustCompile(`^($|` + commentMark + `)`)
+	// heading takes only a short line with //, because base64 may begin so.
+	heading = regexp.MustCompile(`^(#|;|\[|/\*|--|<!--|//.{0,30}$)|\s|:$`)
+	// undecodedComment matches a comment in an encoding such as Windows-1251, and one in a million random secrets.
+	undecodedComment = regexp.MustCompile(`^(#|;|//)+ [^\x00-\x1f]*$`)
 
 	variable = regexp.MustCompile(strings.Join([]string{
 		`\$\{[\w.]+([:?-].*)?\}`,                // ${NAME} and ${NAME:-default}
@@ -43,16 +49,38 @@ func CheckSecretValue(secret string) error {
 var errComment = errors.New("a comment stands in place of the secret; remove it, " +
 	"or choose a secret that begins with a letter or digit")
 
-// CheckSecretLine is CheckSecretValue for a line of a file, where a comment may also follow the secret.
+// CheckSecretLine is CheckSecretValue for a line of a file, where a comment may also follow the secret. The line may
+// be undecoded, and may be random bytes.
 func CheckSecretLine(line string) error {
+	line = plainLine(line)
+	if undecodedComment.MatchString(line) || bareComment.MatchString(line) {
+		return errComment
+	}
+	if !utf8.ValidString(line) { // random bytes often match the other patterns
+		return nil
+	}
 	if err := CheckSecretValue(line); err != nil {
 		return err
 	}
-	switch line = strings.TrimSpace(line); {
-	case bareComment.MatchString(line):
-		return errComment
-	case trailingComment.MatchString(line):
+	if trailingComment.MatchString(line) {
 		return errors.New("a comment follows the secret, and would count as part of it; remove the comment")
 	}
 	return nil
+}
+
+// IsBlankOrComment reports whether a later line of a secret's file is surely not meant as a value.
+func IsBlankOrComment(line string) bool { return commentLine.MatchString(plainLine(line)) }
+
+// IsHeading reports whether the first line of a secret's file may describe a secret that stands below it.
+func IsHeading(line string) bool {
+	line = plainLine(line)
+	return utf8.ValidString(line) && heading.MatchString(line)
+}
+
+// plainLine removes white space around an undecoded line, and what a byte order mark or UTF-16 adds to ASCII.
+func plainLine(line string) string {
+	for _, start := range []string{mark, markLittle, markBig} {
+		line = strings.TrimPrefix(line, start)
+	}
+	return strings.TrimSpace(strings.ReplaceAll(line, "\x00", ""))
 }

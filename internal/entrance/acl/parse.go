@@ -98,6 +98,9 @@ func (u *User) apply(word string) error {
 		}
 		u.patterns = append(u.patterns, keyPattern{word[1:], compiled})
 	case strings.HasPrefix(word, ">"):
+		if err := input.CheckSecretValue(word[1:]); err != nil {
+			return err
+		}
 		return u.addPassword(sha256.Sum256([]byte(word[1:])))
 	case strings.HasPrefix(word, "#"):
 		sum, err := hex.DecodeString(word[1:])

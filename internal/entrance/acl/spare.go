@@ -4,17 +4,8 @@ import "slices"
 
 // A spare password is one that a user has besides its first, as during a change of the password.
 
-// AddSpares gives spare passwords to a user of a set that is not in use yet. Those that it has so far count as
-// spellings of its first.
-func (u *Users) AddSpares(name string, passwords []string) {
-	user := u.byName[name]
-	user.spellings = max(len(user.secrets)-1, 0)
-	user.secrets = append(user.secrets, digests(passwords)...)
-	u.add(user)
-}
-
 func (a account) isSpare(s secret) bool {
-	return !a.noPassword && slices.Index(a.secrets, s) > a.spellings
+	return !a.noPassword && slices.Index(a.secrets, s) > 0
 }
 
 // HasPassword reports whether the user can log in, and needs a password for that.
