@@ -6,8 +6,7 @@ const MaxBlockList = 1_000_000
 // MaxListBytes is the size of the largest file or request with a list.
 const MaxListBytes = 64 << 20
 
-// The boolean query parameters of BlockPath. They are not in the body, because release 0.3.0 refuses
-// unknown fields there.
+// The boolean query parameters of BlockPath.
 const (
 	ShortenParameter   = "shorten"
 	AllowWideParameter = "allow_wide"

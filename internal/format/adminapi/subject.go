@@ -35,7 +35,7 @@ type Subject struct {
 	Client string
 	// Tier, Endpoint and Attrs describe the request of Client. Attrs is name=value pairs separated by spaces.
 	Tier, Endpoint, Attrs string
-	// Address is the visitor's whole IPv6 address, if the attribute address is its /64. Nodes before 0.7.0 lack it.
+	// Address is the visitor's whole IPv6 address, if the attribute address is its /64.
 	Address string
 
 	// Policy and Bucket name one bucket as RL.TOP lists it. With the policy envoy:DOMAIN, Bucket is a
@@ -105,7 +105,7 @@ type ActionResult struct {
 
 	Changed  int64    `json:"changed"`  // the policies that were stored or deleted, or the buckets that were refilled
 	Messages []string `json:"messages"` // sentences for the operator: what was done, and what still denies
-	// Buckets lists what a reset has refilled. Release 0.3.0 leaves it out.
+	// Buckets lists what a reset has refilled.
 	Buckets []RefilledBucket `json:"buckets,omitempty"`
 	// After is the subject's state after the action. It is nil if that could not be read.
 	After *Explanation `json:"after,omitempty"`

@@ -63,7 +63,7 @@ type ExplainedRow struct {
 	Other  bool `json:"other,omitempty"`  // it applies only to some requests, such as those of one endpoint
 	Shared bool `json:"shared,omitempty"` // others use the bucket too, so only a reset of Query refills it
 	Quota  bool `json:"quota,omitempty"`  // its window is a day or more
-	Resets bool `json:"resets,omitempty"` // it is in use, and a reset of the subject refills it; never set by 0.3.0
+	Resets bool `json:"resets,omitempty"` // it is in use, and a reset of the subject refills it
 }
 
 // RecordRow is one fact of a client's record or grants.

@@ -51,9 +51,9 @@ type Domain struct {
 	OnError       policy.OnError
 	Policies      bool // each call is decided by the policies first
 
-	// NamesPolicies says that Text has the word policies, with any value. Release 0.2.0 cannot compile it.
+	// NamesPolicies says that Text has the word policies, with any value. That decides its feature level.
 	NamesPolicies bool
-	// NamesKeys says that Text has the word descriptor_keys, with any value. Release 0.4.0 cannot compile it.
+	// NamesKeys says that Text has the word descriptor_keys, with any value. That decides its feature level.
 	NamesKeys bool
 	// CountsSecrets says that a node has a key for which IsSecret is true.
 	CountsSecrets bool

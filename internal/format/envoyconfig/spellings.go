@@ -16,8 +16,8 @@ var (
 	onErrorField = regexp.MustCompile("on_error" + plainValue)
 )
 
-// respell replaces those values of algo and on_error that release 0.6.0 cannot compile. Raft stores a domain's
-// text, so the parser itself refuses them. All lines keep their numbers.
+// respell replaces the other spellings of algo and on_error by the usual ones. Raft stores a domain's text, which
+// every node must compile, so the parser itself refuses them. All lines keep their numbers.
 func respell(text string) string {
 	text = replaceValues(text, algoField, func(word string) string {
 		algorithm, err := limit.ParseAlgorithm([]byte(word))
