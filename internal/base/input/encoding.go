@@ -43,7 +43,7 @@ func (e *Encoding) Set(name string) error {
 	return nil
 }
 
-// NewReader is Decode for a text that is too long to keep.
+// NewReader is the function NewReader for a text in this encoding.
 func (e Encoding) NewReader(r io.Reader) io.Reader { return transform.NewReader(r, e.newDecoder()) }
 
 // ReadUpTo is Read for a text in this encoding, of at most that many bytes.

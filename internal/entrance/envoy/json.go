@@ -13,6 +13,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"google.golang.org/protobuf/encoding/protojson"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/entrance/access"
 )
 
@@ -65,6 +66,12 @@ func (s *Server) answerJSON(ctx context.Context, user access.User, body io.Reade
 // decodeJSON decodes a request in protobuf's JSON form.
 func (m *message) decodeJSON() (*rls.RateLimitRequest, error) {
 	body := jsontext.Value(m.Bytes())
+	if input.HasMark(body) {
+		var err error
+		if body, err = input.Decode(body); err != nil {
+			return nil, invalid("body", "%v", err)
+		}
+	}
 	if err := checkObjects(body); err != nil {
 		return nil, err
 	}

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
 // padded returns a request for ada that is a little shorter than size bytes.
@@ -54,6 +56,14 @@ func TestJSONValuesNeedNotBeUTF8(t *testing.T) {
 	for i, value := range []string{"m\xfcller", `m\ud800ller`} {
 		if r := askJSON(t.Context(), t, n, strings.Replace(ada, "ada", value, 1)); r.remaining() != 4-i {
 			t.Errorf("%q: %+v, want %d remaining", value, r, 4-i)
+		}
+	}
+}
+
+func TestJSONAsSaved(t *testing.T) {
+	for form, text := range servertest.SavedForms(ada) {
+		if r := askJSON(t.Context(), t, newTestNode(t, shop), text); r.remaining() != 4 {
+			t.Errorf("%s: %+v", form, r)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/go-json-experiment/json/jsontext"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -18,6 +19,14 @@ import (
 // never become one.
 func (c *call) parseBody(fields decide.FieldSet) error {
 	c.req.Charge.Cost = 1
+	if input.HasMark(c.body.Bytes()) { // without one, the decoder of JSON checks the text
+		text, err := input.Decode(c.body.Bytes())
+		if err != nil {
+			return invalidf("cannot read the body: %v", err)
+		}
+		c.body.Reset()
+		c.body.Write(text)
+	}
 	c.decoder.Reset(&c.body)
 	if token, err := c.decoder.ReadToken(); err != nil || token.Kind() != '{' {
 		return invalidf("the body must be a JSON object with the fields %s", fields)

@@ -9,7 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -31,6 +33,8 @@ func TestReplies(t *testing.T) {
 		{"refund", `{"key":"unknown","units":2}`, `{"refunded":0,"remaining":null}`},
 		{"allow", `{"key":"\ud83d\ude00","limit":1,"window":"1s","burst":5}`, `{"allowed":true,"granted":1,"limit":5,"remaining":4,`},
 		{"refund", `{"key":"😀","units":9}`, `{"refunded":1,"remaining":5}`},
+		{"allow", "\ufeff" + `{"key":"Ł","limit":5,"window":"1s"}`, `{"allowed":true,"granted":1,`},
+		{"refund", servertest.SavedForms(`{"key":"Ł","units":9}`)["UTF-16LE"], `{"refunded":1,"remaining":5}`},
 		{"check", `{"client":"c","cost":3}`, `{"allowed":true,"granted":3,"limit":0,"remaining":0,"wait_ms":0,"reset_ms":0,"policy":null,"version":0,"per_window":0,"window_ms":0,"source":"counted"}`},
 		{"check", `{"client":"c","endpoint":"GET /team","attrs":{"team":"x"}}`, `{"allowed":true,"granted":1,"limit":5,"remaining":4,"wait_ms":0,"reset_ms":720000,"policy":"teams","version":7,"per_window":5,"window_ms":3600000,"source":"counted"}`},
 		{"refund", `{"key":"d","units":1,"policy":"teams","attrs":{"team":"x"}}`, `{"refunded":1,"remaining":5}`},
@@ -322,7 +326,8 @@ func FuzzBody(f *testing.F) {
 			var c call
 			var want struct{ Key, Client any }
 			c.body.WriteString(body)
-			if c.parseBody(fields) != nil || json.Unmarshal([]byte(body), &want) != nil {
+			text, _ := input.Decode([]byte(body))
+			if c.parseBody(fields) != nil || json.Unmarshal(text, &want) != nil {
 				t.Fatalf("%s: accepted, but cannot be read again", route)
 			}
 			var got any = string(c.req.About.Client)
