@@ -12,6 +12,10 @@ import (
 // a bucket, as policy.OnErrorClosed does.
 const closedWaitMS = 100
 
+// shareWaitMS is the longest wait that follows from a node's share alone. The share counts only until the
+// bucket has an owner again, which usually takes a second or two.
+const shareWaitMS = 1000
+
 // fallBack decides req for all buckets of k without their owner, which failed with cause. Each bucket uses the
 // fallback mode (ONERROR) of its policy, or otherwise the server's. The first error is the client's.
 func (e *Engine) fallBack(k *check, req limit.Request, now int64, cause error) (first error) {
@@ -98,7 +102,15 @@ func (e *Engine) fallback(k *check, i int, req limit.Request, now int64, cause e
 		// owner has the whole limit and may allow it later.
 		return denied, nil
 	}
-	return e.cfg.Forwarding.FallbackKeys.Decide(bucket.Key, share, req, now)
+	d, err := e.cfg.Forwarding.FallbackKeys.Decide(bucket.Key, share, req, now)
+	if share.Algorithm == limit.TokenBucket { // a queue or a lease really lasts until its reset
+		d.ResetMS = min(d.ResetMS, shareWaitMS)
+	}
+	if isDenial(d) && d.WaitMS > shareWaitMS {
+		d.WaitMS = max(shareWaitMS, e.unpaidWaitMS(k, i, unitsNeeded(req), now))
+		d.ResetMS = max(d.ResetMS, d.WaitMS)
+	}
+	return d, err
 }
 
 // withCapacity returns spec for only the units that remain. A token or leaky bucket keeps its rate.

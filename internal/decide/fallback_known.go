@@ -42,6 +42,32 @@ func (e *Engine) known(k *check, i int, req limit.Request, now int64) (denied *l
 	return denied, remaining
 }
 
+// unpaidWaitMS returns how long the owner of k's bucket i will at least deny a request for units, once it has
+// this node's unpaid units. It is 0 if the owner may allow the request.
+func (e *Engine) unpaidWaitMS(k *check, i int, units, now int64) (waitMS int64) {
+	bucket := k.buckets[i]
+	var used int64
+	e.unpaid.visit(bucket.Slot, bucket.Key, func(r *row[[]unpaid]) bool {
+		for _, u := range r.value {
+			if u.Spec == bucket.Spec && u.Policy != k.keyed {
+				used += limit.Used(u.Spec, &u.Bucket, now)
+				d, _ := limit.Decide(u.Spec, u.Spec, &u.Bucket, now, limit.Request{Cost: units, Peek: true})
+				if isDenial(d) {
+					waitMS = max(waitMS, d.WaitMS)
+				}
+			}
+		}
+		return false
+	})
+	if f := e.cfg.Forwarding; f.hasCopy(bucket.Slot) {
+		plain := policy.Ask{Slot: bucket.Slot, Key: bucket.Key, Spec: bucket.Spec, Strict: bucket.Strict}
+		if d := f.Copies.PeekCopy(&plain, !k.keyed, limit.Request{Cost: used + units}, now); isDenial(d) {
+			waitMS = max(waitMS, d.WaitMS)
+		}
+	}
+	return waitMS
+}
+
 // allowedUnits returns the units that the decision d gives to req.
 func allowedUnits(req limit.Request, d limit.Decision) int64 {
 	if req.AtMost || isDenial(d) {

@@ -52,7 +52,7 @@ func TestConcurrencyFallback(t *testing.T) {
 	pair.Down[1] = commands.ErrNotAsked
 	call := "RL.ALLOW " + memcluster.KeyOn(1, "k") + " 2 1m ALGO concurrency ID "
 	pair.Expect(0, call+"a", "[1 1 0 0 60000]")
-	pair.Expect(0, call+"b", "[0 1 0 60000 60000]")
+	pair.Expect(0, call+"b", "[0 1 0 1000 60000]")
 	pair.Expect(0, call+"a END", "(error) ERR outcome unknown")
 	pair.Expect(0, call+"b", "[1 1 0 0 60000]")
 }

@@ -97,7 +97,9 @@ func TestFallbackStartsNoPenalty(t *testing.T) {
 		n.cluster.Down[1] = decide.ErrNotExecuted
 		about := &policy.Request{Client: keyOn(1, "c")}
 		expectWait(t, n.Engine, about, oneUnit, 0)
-		expectWait(t, n.Engine, about, oneUnit, 2000)
+		expectWait(t, n.Engine, about, oneUnit, 1000)
+		<-time.After(2 * time.Second)
+		expectWait(t, n.Engine, about, oneUnit, 0)
 	})
 }
 

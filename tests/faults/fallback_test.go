@@ -164,6 +164,24 @@ func TestFallbackSharesWhatRemains(t *testing.T) {
 	})
 }
 
+// A caller is sent away for longer than a second only if the node knows that the whole limit is used up.
+func TestFallbackReportsOnlyCertainWaits(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil, "--on-error", "local")
+		survivor := s.Nodes[0]
+		survivor.Do(t, "RL.POLICY.SET p LIMIT 2 WINDOW 1h")
+		own := s.ClientOf(t, survivor)
+		c := harness.Dial(t, survivor.Addr, nil)
+		c.Expect(t, "RL.CHECK "+own, "[:1 ")
+		s.loseMajority(t)
+
+		c.Expect(t, "RL.ALLOW k 2 1h", "[:1 :1 :0 :0 :1000]")
+		c.Expect(t, "RL.ALLOW k 2 1h", "[:0 :1 :0 :1000 :1000]")
+		c.Expect(t, "RL.CHECK "+own, "[:1 ")
+		c.Expect(t, "RL.CHECK "+own, "[:0 :1 :0 :179") // nearly 30 minutes
+	})
+}
+
 func TestFallbackForgetsOutdatedDenials(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		s, gateway := newClusterWithGateway(t, 3)
