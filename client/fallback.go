@@ -29,6 +29,9 @@ const (
 // closedWait is the Wait of a fallback denial when no bucket can provide a real one.
 const closedWait = 100 * time.Millisecond
 
+// shareWait is the longest Wait that follows from this client's share alone, which counts only during the outage.
+const shareWait = time.Second
+
 // fallBack decides locally after the request to the server failed with err. It returns an error for
 // invalid arguments, a closed client, a canceled ctx and the Fail mode. The localCharge is nil
 // unless the Local fallback allowed a reservation.
@@ -130,7 +133,8 @@ func (s *localLimiter) decide(d *Decision, q decisionKey, limit Limit, opts call
 	case cost > burst:
 		d.Wait = closedWait
 	case cost > free:
-		d.Wait = roundUp(max(debt-nanoseconds(float64(burst-cost)*unit), pause))
+		wait := debt - nanoseconds(float64(burst-cost)*unit)
+		d.Wait = roundUp(max(min(wait, shareWait), s.certainWait(limit, wait), pause))
 	default:
 		d.Allowed, d.Granted = true, cost
 		if limit.Algorithm == LeakyBucket {
@@ -147,7 +151,21 @@ func (s *localLimiter) decide(d *Decision, q decisionKey, limit Limit, opts call
 		}
 	}
 	d.Remaining = free
+	if limit.Algorithm != LeakyBucket { // a queue really lasts until its reset
+		debt = max(min(debt, shareWait), s.certainWait(limit, debt))
+	}
 	d.Reset = max(roundUp(debt), d.Wait)
+}
+
+// certainWait returns how much of a wait for this client's share also holds for the whole limit. That is
+// known only if the share has the whole capacity: without a fleet, or with a capacity of one unit.
+func (s *localLimiter) certainWait(limit Limit, wait time.Duration) time.Duration {
+	if s.fleetSize > 1 && limit.capacity() > 1 {
+		return 0
+	}
+	// A fleet of 3 refills a limit of 1 per hour in 3 hours, which is 2 hours later than the server.
+	later := float64(limit.Window) * float64(s.fleetSize-1) / float64(limit.Units)
+	return wait - nanoseconds(later)
 }
 
 // refillTime returns the nanoseconds in which this client's share of limit refills one unit.

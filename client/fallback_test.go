@@ -27,8 +27,13 @@ func TestLocalLimiter(t *testing.T) {
 			"0s 10: 10 0 0s 1s", "0s 1: 0 0 100ms 1s", "1s 10: 10 0 0s 1s",
 		}},
 		{"less than one", 50, PerSecond(10), []string{
-			"0s 1: 1 0 0s 5s", "4999ms 1: 0 0 1ms 1ms", "5s 1: 1 0 0s 5s",
+			"0s 1: 1 0 0s 1s", "3s 1: 0 0 1s 1s", "4999ms 1: 0 0 1ms 1ms", "5s 1: 1 0 0s 1s",
 		}},
+		{"only the share is used up", 3, PerHour(2), []string{"0s 1: 1 0 0s 1s", "0s 1: 0 0 1s 1s"}},
+		{"the whole limit is used up", 3, PerHour(1), []string{
+			"0s 1: 1 0 0s 1h0m0s", "10m 1: 0 0 50m0s 50m0s", "2h 1: 0 0 1s 1s",
+		}},
+		{"the share is the whole limit", 1, PerHour(2), []string{"0s 2: 2 0 0s 1h0m0s", "0s 1: 0 0 30m0s 1h0m0s"}},
 		{"cost above the share and above the capacity", 10, PerSecond(100), []string{
 			"0s 11: 0 10 100ms 100ms", "0s 101: 0 10 -1ns 0s",
 		}},
@@ -38,7 +43,7 @@ func TestLocalLimiter(t *testing.T) {
 		{"a peek", 1, PerSecond(2), []string{"0s 2 peek: 2 0 0s 1s", "0s 2: 2 0 0s 1s"}},
 		{"leaky bucket", 1, leaky, []string{"0s 1: 1 19 0s 10ms", "0s 2: 2 17 10ms 30ms", "0s 1: 1 16 30ms 40ms"}},
 		{"fast", 1, PerSecond(1_000_000), []string{"0s 1000000: 1000000 0 0s 1s", "1ms 1000: 1000 0 0s 1s", "1ms 1: 0 0 1ms 1s"}},
-		{"slow", 1000, Limit{Units: 1, Window: 366 * 24 * time.Hour, Burst: 1e12}, []string{"0s 1: 1 999999999 0s 640511h56m49.214s"}},
+		{"slow", 1000, Limit{Units: 1, Window: 366 * 24 * time.Hour, Burst: 1e12, Algorithm: LeakyBucket}, []string{"0s 1: 1 999999999 0s 640511h56m49.214s"}},
 	} {
 		limiter := localLimiter{fleetSize: tc.fleet, fullAt: map[decisionKey]time.Duration{}}
 		for _, step := range tc.steps {
@@ -70,7 +75,7 @@ func TestLocalLimiter(t *testing.T) {
 }
 
 // TestLocalLimiterBounds checks that the Local fallback never exceeds its share, and that a denied
-// request is allowed exactly after the reported wait.
+// request is allowed exactly after the reported wait, unless a fleet cuts that short.
 func TestLocalLimiterBounds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limit := Limit{
@@ -93,7 +98,11 @@ func TestLocalLimiterBounds(t *testing.T) {
 			if !d.Allowed {
 				opts.peek = true
 				// A retry must be denied just before the reported wait ends, and allowed at its end.
-				for _, early := range []time.Duration{time.Millisecond + nanoseconds(unit/1e6), 0} {
+				retries := []time.Duration{time.Millisecond + nanoseconds(unit/1e6), 0}
+				if fleet > 1 && d.Wait >= shareWait {
+					retries = retries[:1]
+				}
+				for _, early := range retries {
 					var then Decision
 					if limiter.decide(&then, decisionKey{}, limit, opts, now+d.Wait-early); then.Allowed != (early == 0) {
 						t.Fatalf("cost %d with wait %s, retried %s early: %+v", opts.cost, d.Wait, early, then)
