@@ -37,18 +37,6 @@ const (
 	Concurrency Algorithm = "concurrency"
 )
 
-// usual returns the constant for a long name of an algorithm, which older servers do not know.
-func (a Algorithm) usual() Algorithm {
-	switch a {
-	case "sliding-window-log":
-		return SlidingLog
-	case "sliding-window-counter":
-		return SlidingWindow
-	default:
-		return a
-	}
-}
-
 // PerSecond returns a token bucket limit of the given units per second.
 func PerSecond(units int64) Limit { return Limit{Units: units, Window: time.Second} }
 
@@ -88,8 +76,9 @@ func (l Limit) validate() error {
 	if l.Burst < 0 || l.Burst > maxUnits {
 		return fmt.Errorf("%w: Burst must be 0 to %d, got %d", ErrInvalid, int64(maxUnits), l.Burst)
 	}
-	switch l.Algorithm.usual() {
-	case "", TokenBucket, LeakyBucket, SlidingLog, SlidingWindow, FixedWindow:
+	switch l.Algorithm {
+	case "", TokenBucket, LeakyBucket, SlidingLog, SlidingWindow, FixedWindow,
+		"sliding-window-log", "sliding-window-counter":
 		return nil
 	case Concurrency:
 		if l.capacity() != l.Units {
@@ -246,7 +235,7 @@ func (q *decisionKey) arguments(opts callOptions) []string {
 			args = append(args, strconv.FormatInt(q.limit.Burst, 10))
 		}
 		if q.limit.Algorithm != "" {
-			args = append(args, "ALGO", string(q.limit.Algorithm.usual()))
+			args = append(args, "ALGO", string(q.limit.Algorithm))
 		}
 	}
 	if opts.cost != 1 || opts.ownCost && q.policies {

@@ -280,3 +280,17 @@ func TestPolicies(t *testing.T) {
 		t.Errorf("a deleted policy: %v, %v", ok, err)
 	}
 }
+
+func TestLongNamesOfAlgorithms(t *testing.T) {
+	t.Parallel()
+	_, c := withPolicies(t, nil)
+	for _, name := range []client.Algorithm{"sliding-window-log", "sliding-window-counter"} {
+		limit := client.Limit{Units: 10, Window: time.Hour, Algorithm: name}
+		if d, err := c.Allow(t.Context(), string(name), limit); err != nil || d.Source == client.FellBack {
+			t.Errorf("Allow with %s: %+v, %v", name, d, err)
+		}
+		if _, err := c.SetPolicy(t.Context(), client.Policy{Name: "p", Limit: limit}); err != nil {
+			t.Errorf("SetPolicy with %s: %v", name, err)
+		}
+	}
+}

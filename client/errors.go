@@ -16,7 +16,6 @@ var (
 	ErrClosed = errors.New("rlserver client: closed")
 
 	// ErrInvalid reports an invalid argument, which the error text names. The call had no effect.
-	// If the server is too old for a field, the error also wraps errors.ErrUnsupported.
 	ErrInvalid = errors.New("rlserver client: invalid")
 
 	// ErrUnavailable reports that no server answered in time. The server may still have charged the
@@ -78,9 +77,6 @@ func classifyError(reply *rueidis.RedisError) error {
 	}
 	if strings.HasPrefix(text, "ID is required with concurrency") {
 		return fmt.Errorf("%w: %w: %s", ErrInvalid, ErrNeedsReservation, text)
-	}
-	if strings.HasPrefix(text, "unknown option ") { // the server is older than this client
-		return fmt.Errorf("%w: %w: %s", ErrInvalid, errors.ErrUnsupported, text)
 	}
 	if _, err := fmt.Sscanf(text, "IFVERSION is %d, but", new(uint64)); err == nil {
 		return fmt.Errorf("%w: %w: %s", ErrConflict, ErrInvalid, text)

@@ -1,9 +1,6 @@
 package client
 
-import (
-	"log/slog"
-	"time"
-)
+import "time"
 
 // Events holds optional callbacks for metrics and logs. They run concurrently, often on the
 // goroutine of a request, and must return quickly.
@@ -18,8 +15,9 @@ type Events struct {
 	// ReservationFailed is called when the client cannot renew a reservation, or gives up ending it.
 	// key is the key of Reserve, or the Request.Client of ReserveCheck.
 	ReservationFailed func(key string, cause error)
-	// Warning is called once if a policy reads the query, and a rule of httplimit does not send it. If Warning
-	// is nil, the text goes to the default logger of slog, because the limit would otherwise fail unnoticed.
+	// Warning is never called.
+	//
+	// Deprecated: The middleware always sends the query, so there is nothing to warn of.
 	Warning func(text string)
 }
 
@@ -36,8 +34,5 @@ func (e *Events) setDefaults() {
 	}
 	if e.ReservationFailed == nil {
 		e.ReservationFailed = func(string, error) {}
-	}
-	if e.Warning == nil {
-		e.Warning = func(text string) { slog.Warn("a rate limit does not apply", "warning", text) }
 	}
 }

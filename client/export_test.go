@@ -67,30 +67,6 @@ func (c *Client) CachedPolicyExpires(request Request, after time.Duration) bool 
 	return err == nil && c.policyCache.lookup(&q, c.now()) != c.policyCache.lookup(&q, c.now()+after)
 }
 
-// HasProbed reports whether a probe of an omitted query has started.
-func (c *Client) HasProbed() bool {
-	c.probes.mu.Lock()
-	defer c.probes.mu.Unlock()
-	return c.probes.due != 0
-}
-
-// MissedPolicy runs such a probe, and returns the policy that it finds.
-func (c *Client) MissedPolicy(request Request, query string) string {
-	q, _ := requestKey(request)
-	return c.missedPolicy(&q, callOptions{query: query})
-}
-
-// ProbesIn returns how many probes of omitted queries start for requests that are spread evenly over a period.
-func ProbesIn(period time.Duration, requests int) (started int) {
-	var probes queryProbes
-	for i := range requests {
-		if probes.begin(period / time.Duration(requests) * time.Duration(i)) {
-			started++
-		}
-	}
-	return started
-}
-
 // WaitingCalls returns the number of calls in all lines, and the number of lines.
 func (c *Client) WaitingCalls() (calls, lines int) {
 	c.lines.mu.Lock()

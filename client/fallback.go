@@ -209,6 +209,7 @@ type cachedPolicy struct {
 	exempt     bool
 	reach      reach
 	conditions []condition // those that a record can make a request meet
+	readsHost  bool
 	scope      string
 	bucket     string // empty for the policy's name
 	per        string

@@ -34,7 +34,7 @@ func TestMiddlewareAgreesWithForwardAuth(t *testing.T) {
 	withPolicies(t, []string{"--http-addr", httpAddr}, policies...)
 	s, c := withPolicies(t, nil, policies...)
 	proxies := &httplimit.Proxies{Trusted: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/32")}}
-	rule := httplimit.Rule{URI: true, Address: proxies, Failed: func(_ *http.Request, err error) { t.Error(err) }}
+	rule := httplimit.Rule{Address: proxies, Failed: func(_ *http.Request, err error) { t.Error(err) }}
 	steps := []struct {
 		address, method, target string
 		status                  int
@@ -90,11 +90,16 @@ func TestMiddlewareAgreesWithForwardAuth(t *testing.T) {
 func checkCleanedPaths(t *testing.T, c *client.Client) {
 	t.Helper()
 	want := http.StatusOK
-	for _, target := range []string{"//login", "/login", "/a/../login", "/a//../login", "/%2e%2e/../login"} {
+	for _, target := range []string{"//login", "/login", "/a/../login"} {
 		if got := visit(c, httplimit.Rule{}, "", "POST", target).StatusCode; got != want {
 			t.Errorf("%s: %d, want %d", target, got, want)
 		}
 		want = http.StatusTooManyRequests
+	}
+	for _, target := range []string{"/a//../login", "/%2e%2e/../login", "/admin/%2e%2e/health"} {
+		if got := visit(c, httplimit.Rule{}, "", "POST", target).StatusCode; got != http.StatusBadRequest {
+			t.Errorf("%s: %d, want 400", target, got)
+		}
 	}
 }
 
@@ -109,7 +114,7 @@ func TestCleanedPathIsNotExempt(t *testing.T) {
 	)
 	for target, exempt := range map[string]bool{
 		"/health": true, "/%68ealth?//": true,
-		"//health": false, "/./health": false, "/admin/../health": false, "/admin/%2e%2e/health": false,
+		"//health": false, "/./health": false, "/admin/../health": false,
 	} {
 		got := visit(c, httplimit.Rule{}, "", "GET", target)
 		if got.StatusCode != http.StatusOK || (got.Header.Get("RateLimit") == "") != exempt {
@@ -120,35 +125,89 @@ func TestCleanedPathIsNotExempt(t *testing.T) {
 
 	// A second client has no cached denials, so its fallback decides all requests.
 	c = newClient(t, client.Options{Addrs: []string{s.addr}})
-	learn(t, c, client.Request{Client: "ada", Endpoint: "POST /login"}, "login")
+	learn(t, c, from("192.0.2.9", "POST /login"), "login")
 	s.kill(t)
 	checkCleanedPaths(t, c)
 }
 
-// TestServerWithoutURI runs the middleware against release 0.2.0, which refuses URI and ADDRESS.
-func TestServerWithoutURI(t *testing.T) {
-	servertest.Long(t)
+// visitHost returns the status of a request that comes straight from peer.
+func visitHost(c *client.Client, rule httplimit.Rule, peer, url string) int {
+	r, w := httptest.NewRequest(http.MethodGet, url, nil), httptest.NewRecorder()
+	r.RemoteAddr = peer + ":1234"
+	httplimit.Middleware(c, rule)(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
+	return w.Code
+}
+
+func withVisitorPolicies(t *testing.T) (*server, *client.Client) {
+	t.Helper()
+	return withPolicies(t, nil,
+		client.Policy{Name: "network", Block: true, Scope: "blocks", Attrs: addresses("203.0.113.0/24")},
+		client.Policy{Name: "login", Endpoint: "/login", Per: "address", Limit: yearly(1)},
+		client.Policy{Name: "admin", Attrs: []client.Attr{{Name: "host", Value: "admin.test"}}, Limit: yearly(1)},
+		client.Policy{Name: "search", Endpoint: "/search", Per: "query.q", Limit: yearly(1)},
+	)
+}
+
+func TestRuleSendsTheWholeVisitor(t *testing.T) {
 	t.Parallel()
-	old := t.TempDir()
-	if err := servertest.Build(servertest.Release(t, "..", "0.2.0"), "./cmd/rlserver", old); err != nil {
-		t.Fatal(err)
+	_, c := withVisitorPolicies(t)
+	ada := func(*http.Request) string { return "ada" }
+	route := func(*http.Request) string { return "GET /items" }
+	own := func(*http.Request) []client.Attr {
+		return []client.Attr{{Name: "host", Value: "shop.test"}, {Name: "address", Value: "192.0.2.9"}}
 	}
-	s := &server{bin: old, dir: t.TempDir(), addr: "127.0.0.1:0"}
-	s.start(t)
-	defer s.kill(t)
-	c := newClient(t, client.Options{Addrs: []string{s.addr}})
-	login := client.Policy{Name: "login", Endpoint: "POST /login", Limit: client.PerHour(1)}
-	if _, err := c.SetPolicy(t.Context(), login); err != nil {
-		t.Fatal(err)
-	}
-	checkCleanedPaths(t, c)
-	key := func(*http.Request) string { return "k" }
-	for _, rule := range []httplimit.Rule{{URI: true}, {Address: &httplimit.Proxies{}}, {APIKey: key}} {
-		if got := visit(c, rule, "", "GET", "/").StatusCode; got != http.StatusInternalServerError {
-			t.Errorf("%+v: %d", rule, got)
+	for _, step := range []struct {
+		rule      httplimit.Rule
+		peer, url string
+		want      int
+	}{
+		{httplimit.Rule{}, "203.0.113.7", "/", 429},
+		{httplimit.Rule{Key: ada}, "203.0.113.7", "/", 429},
+		{httplimit.Rule{Endpoint: route}, "203.0.113.7", "/", 429},
+		{httplimit.Rule{}, "192.0.2.1", "/login", 200},
+		{httplimit.Rule{}, "192.0.2.1", "/Login/", 429},
+		{httplimit.Rule{Key: ada}, "192.0.2.1", "/login", 429},
+		{httplimit.Rule{}, "192.0.2.1", "http://admin.test/", 200},
+		{httplimit.Rule{}, "192.0.2.1", "http://Admin.test.:8080/", 429},
+		{httplimit.Rule{Endpoint: route}, "192.0.2.1", "http://admin.test/", 429},
+		{httplimit.Rule{}, "192.0.2.1", "http://" + strings.Repeat("h", 5000) + "/", 200},
+		{httplimit.Rule{}, "192.0.2.1", "/search?q=a", 200},
+		{httplimit.Rule{}, "192.0.2.2", "/search?q=a", 429},
+		{httplimit.Rule{}, "192.0.2.2", "/search?q=b", 200},
+		{httplimit.Rule{Attrs: own, Key: ada}, "203.0.113.7", "http://admin.test/", 200},
+		{httplimit.Rule{Attrs: own, Key: ada}, "203.0.113.7", "http://admin.test/", 200},
+	} {
+		if got := visitHost(c, step.rule, step.peer, step.url); got != step.want {
+			t.Errorf("%s asks for %.40s with %+v: %d, want %d", step.peer, step.url, step.rule, got, step.want)
 		}
 	}
-	if _, err := c.SetPolicy(t.Context(), client.Policy{Name: "list", Block: true, Clients: []string{"a", "b"}}); err == nil {
-		t.Error("the server took a list for one of its values")
+}
+
+func TestNewHostGetsNothingInAnOutage(t *testing.T) {
+	t.Parallel()
+	s, c := withVisitorPolicies(t)
+	learn(t, c, onHost("shop.test", from("192.0.2.9", "GET /login")), "login")
+	learn(t, c, onHost("admin.test", from("192.0.2.9", "GET /")), "admin")
+	expect(t, c, onHost("shop.test", from("203.0.113.7", "GET /")), false, "network")
+	s.kill(t)
+	for _, step := range []struct {
+		peer, url string
+		want      int
+	}{
+		{"192.0.2.1", "http://a.test/login", 200},
+		{"192.0.2.1", "http://b.test/login", 429},
+		{"203.0.113.7", "http://a.test/", 429},
+		{"192.0.2.1", "http://admin.test/", 200},
+		{"192.0.2.1", "http://admin.test/", 429},
+		{"192.0.2.1", "http://shop.test/", 200},
+	} {
+		if got := visitHost(c, httplimit.Rule{}, step.peer, step.url); got != step.want {
+			t.Errorf("%s asks for %s: %d, want %d", step.peer, step.url, got, step.want)
+		}
 	}
+}
+
+func onHost(host string, r client.Request) client.Request {
+	r.Attrs = []client.Attr{{Name: "host", Value: host}}
+	return r
 }

@@ -57,8 +57,7 @@ func Peek() Option {
 	return func(opts callOptions) callOptions { opts.peek = true; return opts }
 }
 
-// WithAlgorithm makes Check and ReserveCheck set Decision.Algorithm and Decision.Busy. A server before 0.4.0
-// leaves them empty.
+// WithAlgorithm makes Check and ReserveCheck set Decision.Algorithm and Decision.Busy.
 func WithAlgorithm() Option {
 	return func(opts callOptions) callOptions { opts.withAlgo = true; return opts }
 }

@@ -14,7 +14,7 @@ import (
 // whole milliseconds. With 0 or less, as from "Retry-After: 0" or a date in the past, Pause does nothing.
 //
 // Pauses do not add up, and a shorter one never ends a longer one. So the caller may repeat Pause
-// after ErrUnavailable. If the server is too old, the error wraps errors.ErrUnsupported.
+// after ErrUnavailable.
 //
 // This Client drops its prefetched units, and its Local fallback keeps the whole pause, even if no server
 // has confirmed it, or after a reset. The fallbacks of other Clients do not know the pause, and their Allow can

@@ -145,6 +145,9 @@ func (r *policyCache) record(q *decisionKey, policy *cachedPolicy, now time.Dura
 	if policy.exempt {
 		return // exemptCache holds it, for no other request
 	}
+	if anyHost, found := q.withoutHost(); found && !policy.readsHost {
+		r.record(&anyHost, policy, now)
+	}
 	if policy.selectedByQuery(q) {
 		r.recordSelected(q, policy, now)
 		return
@@ -213,7 +216,7 @@ func (c *Client) fetchPolicy(ctx context.Context, id policyVersion) (*cachedPoli
 	cached := &cachedPolicy{
 		name: name, version: policy.Version, limit: policy.Limit,
 		exempt: policy.Exempt, reach: reachOf(&policy), fallback: policy.OnError, cost: policy.Cost,
-		conditions: conditionsOf(&policy), scope: policy.Scope, bucket: policy.Bucket,
+		conditions: conditionsOf(&policy), readsHost: readsHost(&policy), scope: policy.Scope, bucket: policy.Bucket,
 		per: policy.Per, fair: policy.Fair, prefix4: int(policy.Prefix4), prefix6: int(policy.Prefix6),
 	}
 	if policy.Exempt {

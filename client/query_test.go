@@ -122,7 +122,7 @@ func TestErrorsQuoteNoQuery(t *testing.T) {
 func TestEditedQueryIsChargedOnce(t *testing.T) {
 	t.Parallel()
 	_, c := withQueryPolicies(t)
-	limited := httplimit.Middleware(c, httplimit.Rule{URI: true})
+	limited := httplimit.Middleware(c, httplimit.Rule{})
 	w := httptest.NewRecorder()
 	limited(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.URL.RawQuery = "q=a"

@@ -14,7 +14,7 @@ type PolicyUsage struct {
 	Reset     time.Duration // time until all units are available again, or until an unused fixed window ends
 	Granted   int64         // the units of the client's grant
 
-	// These are zero unless the policy has fixed windows and the server has 0.5.0 or later.
+	// These are zero unless the policy has fixed windows.
 	Start, End time.Time
 	Over       int64 // the used units that are not included
 	Overage    int64 // as in Policy
@@ -29,7 +29,7 @@ func (c *Client) Usage(ctx context.Context, request Request) ([]PolicyUsage, err
 }
 
 // AllUsage is like Usage, but lists the blocks of request and each of the client's own buckets, whatever the
-// endpoint. A server before 0.5.0 refuses it with ErrInvalid.
+// endpoint.
 func (c *Client) AllUsage(ctx context.Context, request Request) ([]PolicyUsage, error) {
 	return c.usage(ctx, request, "ALL")
 }

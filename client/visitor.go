@@ -106,6 +106,18 @@ func leastFolded(endpoint string) string {
 
 // foundUnder yields the keys under which a fallback looks for a limit or a block of q, the closest first.
 func (q *decisionKey) foundUnder(yield func(decisionKey) bool) {
+	for key := range q.spellings {
+		if !yield(key) {
+			return
+		}
+	}
+	if anyHost, found := q.withoutHost(); found {
+		anyHost.spellings(yield)
+	}
+}
+
+// spellings yields q with each form of its endpoint, the closest first.
+func (q *decisionKey) spellings(yield func(decisionKey) bool) {
 	endpoints := []string{q.endpoint}
 	if !q.loose || q.asSent {
 		if !yield(*q) || !q.loose {

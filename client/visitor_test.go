@@ -39,13 +39,13 @@ func TestFallbackKnowsOtherSpellings(t *testing.T) {
 	expect(t, c, from(visitor, "POST /x"), true, "")
 }
 
-// The default rule cleans paths as http.ServeMux does, but the handler may have another router.
+// http.ServeMux cleans paths, but the handler may have another router.
 func TestDefaultRuleTriesThePathAsSent(t *testing.T) {
 	t.Parallel()
 	_, c := withPolicies(t, nil, client.Policy{Name: "graphql", Endpoint: "POST /graphql/**", Block: true})
 	for target, want := range map[string]int{
 		"/graphql/../x":               http.StatusTooManyRequests,
-		"/graphql/%2e%2e/x":           http.StatusTooManyRequests,
+		"/graphql/%2e%2e/x":           http.StatusBadRequest,
 		"/graphql//../../x":           http.StatusBadRequest,
 		"/graphql/../x/%2e":           http.StatusBadRequest,
 		"/graphql/%2e%2e/../../other": http.StatusBadRequest,

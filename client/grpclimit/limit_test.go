@@ -3,6 +3,7 @@ package grpclimit_test
 import (
 	"context"
 	"net"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
 	"github.com/rlserver/rlserver/client"
@@ -171,6 +173,44 @@ func TestPolicies(t *testing.T) {
 	busy := status.Convert(check(t.Context(), serveWith(t, limits, grpclimit.Rule{})))
 	if busy.Code() != codes.ResourceExhausted || busy.Message() != "the service is busy" || len(busy.Details()) != 1 {
 		t.Errorf("a ceiling's denial is %v with %v, want only a RetryInfo", busy, busy.Details())
+	}
+}
+
+func TestPoliciesGetTheAddressAndTheHost(t *testing.T) {
+	t.Parallel()
+	limits := startServer(t)
+	operator, err := client.New(limits)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer operator.Close()
+	for _, attr := range []client.Attr{{Name: "address", Value: "203.0.113.0/24"}, {Name: "host", Value: "admin.test"}} {
+		block := client.Policy{Name: attr.Name, Block: true, Attrs: []client.Attr{attr}}
+		if _, err := operator.SetPolicy(t.Context(), block); err != nil {
+			t.Fatal(err)
+		}
+	}
+	balancer := &grpclimit.Proxies{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}
+	for _, tc := range []struct {
+		rule       grpclimit.Rule
+		peer, host string
+		want       codes.Code
+	}{
+		{grpclimit.Rule{}, "10.0.0.1:1", "api.test", codes.OK},
+		{grpclimit.Rule{}, "203.0.113.7:1", "api.test", codes.ResourceExhausted},
+		{grpclimit.Rule{Key: grpclimit.Metadata("user")}, "203.0.113.7:1", "api.test", codes.ResourceExhausted},
+		{grpclimit.Rule{}, "10.0.0.1:1", "Admin.test:443", codes.ResourceExhausted},
+		{grpclimit.Rule{Address: balancer}, "10.0.0.1:1", "api.test", codes.ResourceExhausted},
+		{grpclimit.Rule{Address: balancer, Limit: client.PerHour(1)}, "10.0.0.1:1", "api.test", codes.Internal},
+	} {
+		sent := metadata.Pairs(":authority", tc.host, "user", "ada", "x-forwarded-for", "203.0.113.7")
+		from := &peer.Peer{Addr: net.TCPAddrFromAddrPort(netip.MustParseAddrPort(tc.peer))}
+		ctx := peer.NewContext(metadata.NewIncomingContext(t.Context(), sent), from)
+		handler := func(context.Context, any) (any, error) { return "reply", nil }
+		_, err := grpclimit.UnaryServer(operator, tc.rule)(ctx, nil, &grpc.UnaryServerInfo{FullMethod: "/a.B/C"}, handler)
+		if status.Code(err) != tc.want {
+			t.Errorf("%+v: %v", tc, err)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@
 package grpclimit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -32,15 +33,18 @@ import (
 // address. A call has no query, so policies that read one never apply. To count by the response,
 // use ResponseCost.
 type Rule struct {
-	// Key identifies the client of a call. The default is Peer. All calls with an empty key share
+	// Key identifies the client of a call. The default is the caller's address. All calls with an empty key share
 	// one bucket. Rules with a Limit share the bucket of a key, unless they are chained on one
 	// call.
 	Key func(ctx context.Context) string
 
 	// Limit is the limit for each key. If it is zero, rlserver's policies decide, based on Key,
-	// Tier and the endpoint "POST /package.Service/Method".
+	// Tier, the attributes "address" and "host", and the endpoint "POST /package.Service/Method".
 	Limit client.Limit
 	Tier  func(ctx context.Context) string
+	// Address has the proxies behind which the caller's IP address is found, also for the default Key. If it
+	// is nil, the peer is the caller. So set it behind a proxy, whatever Key is. Limit must be zero.
+	Address *Proxies
 	// APIKey, if set, returns the caller's API key, as Metadata("authorization") does. A leading "Bearer"
 	// is dropped. If a record has the key, its name replaces the result of Key. Limit must be zero.
 	APIKey func(ctx context.Context) string
@@ -81,17 +85,26 @@ type Proxies struct {
 
 // Address is like Peer for a server behind proxies. If the peer is a trusted
 // proxy, the key is the last address in the metadata that is not a trusted proxy.
+// The key does not tell policies the caller's address; Rule.Address does.
 func Address(proxies Proxies) func(ctx context.Context) string {
 	return func(ctx context.Context) string {
-		p, ok := peer.FromContext(ctx)
-		if !ok {
-			return ""
+		if addr := proxies.visitor(ctx); addr.IsValid() {
+			return address.Key(addr)
 		}
-		_, unix := p.Addr.(*net.UnixAddr)
-		return address.Proxies(proxies).ClientKey(p.Addr.String(), unix, func(name string) []string {
-			return metadata.ValueFromIncomingContext(ctx, strings.ToLower(name))
-		})
+		return ""
 	}
+}
+
+// visitor returns the full address of the caller behind the proxies, or the zero Addr.
+func (p *Proxies) visitor(ctx context.Context) netip.Addr {
+	from, ok := peer.FromContext(ctx)
+	if !ok {
+		return netip.Addr{}
+	}
+	_, unix := from.Addr.(*net.UnixAddr)
+	return address.Proxies(*p).Visitor(from.Addr.String(), unix, func(name string) []string {
+		return metadata.ValueFromIncomingContext(ctx, strings.ToLower(name))
+	})
 }
 
 // Metadata returns a key function that reads a metadata value. For Rule.Key, authenticate the value
@@ -143,8 +156,9 @@ func (rule *Rule) admission(limiter *client.Client) *admission.Rule {
 
 // serve calls handler if the rule allows the call.
 func (rule *Rule) serve(ctx context.Context, shared *admission.Rule, method string, request any, handler grpc.UnaryHandler) (any, error) {
-	if rule.APIKey != nil && rule.Limit != (client.Limit{}) {
-		return nil, status.Error(codes.Internal, "invalid rate limit: Rule.Limit must be zero if APIKey is set")
+	needsPolicies := rule.APIKey != nil || rule.Address != nil
+	if needsPolicies && rule.Limit != (client.Limit{}) {
+		return nil, status.Error(codes.Internal, "invalid rate limit: Rule.Limit must be zero if APIKey or Address is set")
 	}
 	ctx, key := rule.key(ctx)
 	var cost *int64
@@ -202,7 +216,7 @@ func admit(ctx context.Context, decision *client.Decision, err error) error {
 func (rule *Rule) key(ctx context.Context) (context.Context, string) {
 	find := rule.Key
 	if find == nil {
-		find = Peer
+		find = Address(*rule.proxies())
 	}
 	if rule.Limit == (client.Limit{}) {
 		return ctx, httprate.Client(find(ctx))
@@ -221,8 +235,11 @@ func (rule *Rule) request(ctx context.Context, key, method string) client.Reques
 	if rule.Tier != nil {
 		request.Tier = httprate.Bounded(rule.Tier(ctx))
 	}
+	admission.AddVisitor(&request, rule.proxies().visitor(ctx), Metadata(":authority")(ctx))
 	return request
 }
+
+func (rule *Rule) proxies() *Proxies { return cmp.Or(rule.Address, &Proxies{}) }
 
 func denied(decision *client.Decision) error {
 	s := status.New(codes.ResourceExhausted, "too many calls")

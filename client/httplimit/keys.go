@@ -91,7 +91,7 @@ type Proxies struct {
 // Address returns a Key that yields the client's IP address. If the peer is a trusted proxy, that
 // is the last untrusted address in the forwarding header. IPv6 addresses are reduced to their /64,
 // the usual allocation for one customer. Ports and zones are dropped, and IPv4-mapped addresses
-// count as IPv4.
+// count as IPv4. The Key does not tell policies the visitor's address; Rule.Address does.
 func Address(proxies Proxies) Key {
 	return func(r *http.Request) string {
 		if addr := proxies.visitor(r); addr.IsValid() {

@@ -62,7 +62,6 @@ func run(ctx context.Context, addr, sidecar, to, trusted string, timeout time.Du
 		r.SetXForwarded()
 	}}
 	limited := httplimit.Middleware(limiter, httplimit.Rule{
-		URI:     true, // the upstream may read /Login/ as /login
 		Address: &proxies,
 		Failed:  func(r *http.Request, err error) { slog.Error("no decision", "path", r.URL.Path, "error", err) },
 	})

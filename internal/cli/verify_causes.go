@@ -10,8 +10,8 @@ import (
 // Why a request was not counted is a guess from its response, because rlserver has not seen it.
 
 const (
-	noQueryCause = "The caller asks without the query, by which these requests are found. Go's middleware needs a rule with URI " +
-		"and without Limit, RL.CHECK needs URI, and Envoy's rate limit filter needs a domain with policies: true."
+	noQueryCause = "The caller asks without the query, by which these requests are found. Go's middleware needs a rule without " +
+		"Limit and Endpoint, RL.CHECK needs URI, and Envoy's rate limit filter needs a domain with policies: true."
 	noAnswerCause = "The caller gets no answer from rlserver, and lets the request pass. It reaches no gateway or node, " +
 		"or it rejects their certificate. Its log says which."
 )
@@ -79,7 +79,7 @@ func causesByStatus(one visit, passed []string) []string {
 }
 
 func causesByServer(names []string) []string {
-	const middleware = "If the application should ask, its middleware does not cover this route, or is Go's and lacks URI: true."
+	const middleware = "If the application should ask, its middleware does not cover this route, or is Go's and has Endpoint."
 	switch server := strings.ToLower(strings.Join(names, " ")); {
 	case strings.Contains(server, "nginx"), strings.Contains(server, "openresty"):
 		return []string{

@@ -59,8 +59,7 @@ func (v *verification) checkAddress(visits []visit) bool {
 	for _, one := range visits {
 		if len(one.addresses()) == 0 {
 			v.fail(fmt.Sprintf("rlserver saw no address, but only the client %q.", one.client),
-				"The caller sends none. Go's middleware needs Address in its rule, and RL.CHECK needs ADDRESS. "+
-					"A proxy on a Unix socket knows no address.")
+				"The caller sends none. RL.CHECK needs ADDRESS. A proxy or an application on a Unix socket knows no address.")
 			return false
 		}
 		for _, seen := range one.addresses() {

@@ -143,10 +143,10 @@ func visitForwardAuth(t *testing.T, s *rlserver.Server, v *servertest.Visit) int
 func visitMiddleware(limiter *client.Client) entrance {
 	return func(_ *testing.T, _ *rlserver.Server, v *servertest.Visit) int {
 		rule := httplimit.Rule{
-			URI: true, APIKey: httplimit.Header("Authorization"),
-			Key:   func(*http.Request) string { return v.Client },
-			Tier:  func(*http.Request) string { return v.Tier },
-			Attrs: func(*http.Request) []client.Attr { return []client.Attr{{Name: "org", Value: v.Attrs["org"]}} },
+			APIKey: httplimit.Header("Authorization"),
+			Key:    func(*http.Request) string { return v.Client },
+			Tier:   func(*http.Request) string { return v.Tier },
+			Attrs:  func(*http.Request) []client.Attr { return []client.Attr{{Name: "org", Value: v.Attrs["org"]}} },
 		}
 		r, w := httptest.NewRequest(v.Method, v.Target, nil), httptest.NewRecorder()
 		r.Header["Authorization"] = v.Authorization

@@ -32,9 +32,9 @@ func TestGo(t *testing.T) {
 	testMiddleware(t, func(t *testing.T, addr, upstream string) string {
 		limiter := connect(t, addr)
 		proxies := httplimit.Proxies{Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}}
-		inner := httplimit.Rule{URI: true, Address: &proxies, Tier: func(*http.Request) string { return "inner" }}
+		inner := httplimit.Rule{Address: &proxies, Tier: func(*http.Request) string { return "inner" }}
 		outer := httplimit.Rule{
-			URI: true, Address: &proxies, APIKey: httplimit.Header("Authorization"), Tier: httplimit.Header("Tier"),
+			Address: &proxies, APIKey: httplimit.Header("Authorization"), Tier: httplimit.Header("Tier"),
 			Key:   httplimit.First(httplimit.Header("User"), httplimit.Address(proxies)),
 			Attrs: func(r *http.Request) []client.Attr { return []client.Attr{{Name: "team", Value: r.Header.Get("Team")}} },
 			Cost: func(r *http.Request) int64 {

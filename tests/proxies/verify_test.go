@@ -179,17 +179,21 @@ func TestVerifyMiddleware(t *testing.T) {
 	}
 	everybody := &httplimit.Proxies{Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}
 	named := func(*http.Request) string { return "ada" }
-	v.expect(t, "Go", serveSite(t, limited(httplimit.Rule{URI: true})))
-	v.expect(t, "Go with a client's name", serveSite(t, limited(httplimit.Rule{URI: true, Key: named, Address: &httplimit.Proxies{}})))
-	v.expect(t, "Go without an address", serveSite(t, limited(httplimit.Rule{URI: true, Key: named})), `only the client "ada"`, "needs Address")
-	v.expect(t, "Go without URI", serveSite(t, limited(httplimit.Rule{})), uncounted, "Cause: The caller asks without the query")
-	v.expect(t, "Go that trusts the visitor", serveSite(t, limited(httplimit.Rule{URI: true, Address: everybody})), "FAIL A forged X-Forwarded-For")
-	v.expect(t, "Go without Retry-After", serveSite(t, limited(httplimit.Rule{URI: true, Denied: http.HandlerFunc(
+	v.expect(t, "Go", serveSite(t, limited(httplimit.Rule{})))
+	v.expect(t, "Go with a client's name", serveSite(t, limited(httplimit.Rule{Key: named})))
+	v.expect(t, "Go without an address", serveSite(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.RemoteAddr = "@" // a Unix socket
+		limited(httplimit.Rule{Key: named}).ServeHTTP(w, r)
+	})), `only the client "ada"`, "needs ADDRESS")
+	route := func(r *http.Request) string { return "GET " + r.URL.Path }
+	v.expect(t, "Go with Endpoint", serveSite(t, limited(httplimit.Rule{Endpoint: route})), uncounted, "Cause: The caller asks without the query")
+	v.expect(t, "Go that trusts the visitor", serveSite(t, limited(httplimit.Rule{Address: everybody})), "FAIL A forged X-Forwarded-For")
+	v.expect(t, "Go without Retry-After", serveSite(t, limited(httplimit.Rule{Denied: http.HandlerFunc(
 		func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Del("Retry-After")
 			w.WriteHeader(http.StatusTooManyRequests)
 		})})), "FAIL The request above the limit got 429 without Retry-After")
-	inner := serveSite(t, limited(httplimit.Rule{URI: true, Address: &httplimit.Proxies{Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}}}))
+	inner := serveSite(t, limited(httplimit.Rule{Address: &httplimit.Proxies{Trusted: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}}}))
 	v.expect(t, "a balancer that strips a prefix", serveSite(t, http.StripPrefix("/pages", httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: inner}))),
 		`FAIL rlserver saw "GET /1" in place of "GET /pages/1"`)
 	for _, kind := range []string{"wsgi", "asgi"} {

@@ -60,11 +60,6 @@ func (r *Rule) Admit(ctx context.Context, origin any, request client.Request, co
 	return t.Decision, t, nil
 }
 
-// Peek returns the decision of the policies for a request that will not run.
-func (r *Rule) Peek(ctx context.Context, request client.Request, cost *int64) (client.Decision, error) {
-	return r.Limiter.Check(ctx, request, append(slices.Clip(r.options(cost)), client.Peek())...)
-}
-
 func (r *Rule) settles() bool { return r.HandlerCost || r.ResponseCost || len(r.CountIf) > 0 }
 
 func (r *Rule) options(cost *int64) []client.Option {

@@ -28,7 +28,8 @@ func (r *Rule) checkCountIf(request client.Request) error {
 	}
 	for name := range r.CountIf {
 		if name != ownCost && !r.canAddCosts(request) {
-			return fmt.Errorf("%w: with CountIf, Attrs and the costs must have at most %d names, including price", client.ErrInvalid, maxNames)
+			return fmt.Errorf("%w: with CountIf, Attrs and the costs must have at most %d names, including host and price",
+				client.ErrInvalid, maxNames)
 		}
 	}
 	return nil

@@ -2,7 +2,6 @@
 package uri
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -72,19 +71,6 @@ func WithQuery(text, query string) string {
 func WithoutQuery(text string) string {
 	text, _, _ = strings.Cut(text, "?")
 	return text
-}
-
-type omittedQueryKey struct{}
-
-// WithOmittedQuery tells the client that the request which is decided with ctx has this query, although it has no URI.
-func WithOmittedQuery(ctx context.Context, query string) context.Context {
-	return context.WithValue(ctx, omittedQueryKey{}, query)
-}
-
-// OmittedQuery returns the query of WithOmittedQuery, or "".
-func OmittedQuery(ctx context.Context) string {
-	query, _ := ctx.Value(omittedQueryKey{}).(string)
-	return query
 }
 
 // Endpoints returns all endpoints that the server tries for a URI that Parse accepts, the normalized one first.

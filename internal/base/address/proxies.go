@@ -13,17 +13,6 @@ type Proxies struct {
 	TrustUnix bool
 }
 
-// ClientKey returns the Key of the client behind peer, or "" if no address is
-// known. The peer is on a Unix socket if unix is true. The function values
-// returns the values of a request header.
-func (p Proxies) ClientKey(peer string, unix bool, values func(name string) []string) string {
-	addr := p.Visitor(peer, unix, values)
-	if !addr.IsValid() {
-		return ""
-	}
-	return Key(addr)
-}
-
 // Trusts reports whether addr belongs to a trusted proxy.
 func (p Proxies) Trusts(addr netip.Addr) bool {
 	return slices.ContainsFunc(p.Trusted, func(prefix netip.Prefix) bool { return prefix.Contains(addr) })

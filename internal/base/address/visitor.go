@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Visitor is like ClientKey, but returns the full address, or the zero Addr.
+// Visitor returns the address of the client behind peer, or the zero Addr if none is known. The peer is on
+// a Unix socket if unix is true. The function values returns the values of a request header.
 func (p Proxies) Visitor(peer string, unix bool, values func(name string) []string) netip.Addr {
 	addr, ok := Parse(peer)
 	if p.Trusts(addr) || !ok && unix && p.TrustUnix {
