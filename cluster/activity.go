@@ -12,7 +12,7 @@ import (
 
 // Members and gateways gather the cluster's activity by asking every member. Members cannot call
 // gateways, so each gateway sends its report to the member to which it subscribes, and that member
-// includes it in its own. Older members refuse both calls, and older gateways send nothing.
+// includes it in its own.
 
 const (
 	activityTimeout  = 500 * time.Millisecond // how long a node waits for reports; times the multiplier
@@ -78,14 +78,13 @@ func (g *gatewayReports) since(oldest time.Time) (reports []activity.Report) {
 	return reports
 }
 
-// GatewayActivity returns the reports of the gateways that subscribe to this member. Its type is
-// internal and may change.
+// GatewayActivity returns the reports of the gateways that subscribe to this member.
 func (n *Node) GatewayActivity() []activity.Report {
 	return n.gatewayReports.since(n.now().Add(-n.scaled(aliveFor)))
 }
 
 // ServeActivity sets the source of this member's report, which includes GatewayActivity. Call it
-// before ServeDecisions. Its type is internal and may change.
+// before ServeDecisions.
 func (n *Node) ServeActivity(own activity.Source) { n.ownActivity = own }
 
 // handleActivity answers a request for this member's report.
@@ -102,7 +101,7 @@ func (n *Node) handleActivity(from *bus.Conn, reply bus.Reply) {
 
 // MemberActivity asks all other members for their reports at once, and waits for at most 500 ms
 // times the multiplier (activityTimeout). The report of a member that does not answer lists it as
-// missing. Its type is internal and may change.
+// missing.
 func (n *forwarder) MemberActivity() (reports []activity.Report) {
 	for _, reply := range n.askMembers(callActivity, nil, nil) {
 		r, err := activity.Decode(reply.data)
@@ -158,7 +157,7 @@ func (n *forwarder) startCall(id string, kind byte, payload []byte, done func([]
 
 // SendActivity sends the gateway's merged report to the member to which it subscribes, and waits
 // until that member has it. Call it every second. It ignores failures, because the member then lists
-// the gateway as missing. Its type is internal and may change.
+// the gateway as missing.
 func (g *Gateway) SendActivity(own activity.Report) {
 	if data, err := own.Encode(maxGatewayReport); err == nil {
 		_ = g.tellMember(callGatewayReport, data)

@@ -34,15 +34,14 @@ type Config struct {
 	// slots nor a vote. 0 means never.
 	AutoRemove time.Duration
 	// AutoDrain returns what this node uses, and whether it agrees to automatic drains. If it is nil on any member,
-	// the leader drains no member for being slow. Its type is internal and may change.
+	// the leader drains no member for being slow.
 	AutoDrain func() activity.Resources
-	// Syncs, if not nil, returns how long this node has lately waited for its disk. It must not block. Its type is
-	// internal and may change.
+	// Syncs, if not nil, returns how long this node has lately waited for its disk. It must not block.
 	Syncs func() activity.Syncs
-	// LogTimer, if not nil, times the calls to the Raft log. Its type is internal and may change.
+	// LogTimer, if not nil, times the calls to the Raft log.
 	LogTimer *disktime.Timer
 	// Observe, if not nil, gets the state of all members about five times a second, and returns what they should know
-	// about this node's service for Redis clients. Its type is internal and may change.
+	// about this node's service for Redis clients.
 	Observe func([]discovery.Member) discovery.Contact
 
 	// Shared distributes the slots among the members. If it is false, slots have no owners and each
@@ -73,7 +72,7 @@ type Config struct {
 	// times Multiplier.
 	ForwardTimeout time.Duration
 
-	// Clock is the date of the buckets. If it is nil, the date is read from Now. Its type is internal and may change.
+	// Clock is the date of the buckets. If it is nil, the date is read from Now.
 	Clock *date.Clock
 
 	Bounds     limit.Bounds // applied to policies that are set through this node

@@ -30,7 +30,7 @@ import (
 // dateWait is how long a starting node waits for silent members that could settle its date, times the multiplier.
 const dateWait = 3 * time.Second
 
-// dateReply is the part of a status reply about the date. Nodes before 0.6.0 omit it.
+// dateReply is the part of a status reply about the date.
 type dateReply struct {
 	Now    int64         `json:"now"`    // Unix nanoseconds
 	System time.Duration `json:"system"` // see date.Clock.SystemOffset
@@ -72,9 +72,9 @@ func (w *dateWatch) own() activity.WrongDate {
 	return own
 }
 
-func (w *dateWatch) ownDate() *dateReply {
+func (w *dateWatch) ownDate() dateReply {
 	clock := w.n.cfg.Clock
-	return &dateReply{Now: clock.Now(), System: clock.SystemOffset(), Ready: w.n.ready.Load(), Waits: w.last.Load().own.Waits}
+	return dateReply{Now: clock.Now(), System: clock.SystemOffset(), Ready: w.n.ready.Load(), Waits: w.last.Load().own.Waits}
 }
 
 // check compares the dates in statuses with this node's. It sets w.compared once the node may register.
@@ -118,7 +118,6 @@ func (w *dateWatch) compareDates(statuses []peerStatus) (s dateState) {
 			members[id] = true
 		}
 		switch {
-		case m.Date == nil:
 		case m.Date.Waits:
 			if m.offset.Abs() >= date.Far {
 				s.waiting = append(s.waiting, activity.WrongDate{Node: m.name, Peers: -m.offset, Waits: true})
@@ -192,8 +191,7 @@ func (w *dateWatch) majorityDate() int64 {
 	return w.n.cfg.Clock.Now() + int64(s.Majority)
 }
 
-// Dates describes the date of this node, and then those of the nodes that wait because of theirs. Its type is internal
-// and may change.
+// Dates describes the date of this node, and then those of the nodes that wait because of theirs.
 func (n *Node) Dates() []activity.WrongDate {
 	own := cmp.Or(n.verdicts.load().LeftWith, n.dates.own())
 	return append([]activity.WrongDate{own}, n.dates.last.Load().waiting...)
@@ -214,7 +212,7 @@ func (g *Gateway) checkDate(members int64) {
 	g.dateOffset.Store(int64(offset))
 }
 
-// Dates describes the date of this gateway. Its type is internal and may change.
+// Dates describes the date of this gateway.
 func (g *Gateway) Dates() []activity.WrongDate {
 	return []activity.WrongDate{{Node: g.cfg.Name, Peers: time.Duration(g.dateOffset.Load()), System: g.cfg.Clock.SystemOffset()}}
 }

@@ -15,7 +15,7 @@ type servedDenials struct {
 }
 
 // ServeDenials lets other nodes search this member's log, and gateways add to it. Call it before
-// ServeDecisions. Its type is internal and may change.
+// ServeDecisions.
 func (n *Node) ServeDenials(log *denylog.Log, now func() int64) { n.denials = servedDenials{log, now} }
 
 func (n *Node) handleDenials(from *bus.Conn, kind byte, payload []byte, reply bus.Reply) {
@@ -35,7 +35,7 @@ func (n *Node) handleDenials(from *bus.Conn, kind byte, payload []byte, reply bu
 }
 
 // MemberDenials searches the logs of all other members but those in skip, and names the members that do
-// not answer. It waits as long as MemberActivity. Its type is internal and may change.
+// not answer. It waits as long as MemberActivity.
 func (n *forwarder) MemberDenials(ids []denylog.ID, skip []string) (all []denylog.Run, missing []string) {
 	for _, reply := range n.askMembers(callDenials, denylog.Question(ids), skip) {
 		if runs, err := denylog.ReadAnswer(reply.data); err == nil {
@@ -48,7 +48,7 @@ func (n *forwarder) MemberDenials(ids []denylog.ID, skip []string) (all []denylo
 }
 
 // SendDenials moves denials from the gateway's log to that of its member. Call it every second. After an
-// unknown outcome they are dropped, so that none counts twice. Its type is internal and may change.
+// unknown outcome they are dropped, so that none counts twice.
 func (g *Gateway) SendDenials(log *denylog.Log) {
 	data := log.Take()
 	if len(data) > 0 && errors.Is(g.tellMember(callGatewayDenials, data), bus.ErrNotDone) {

@@ -26,7 +26,7 @@ type peerStatus struct {
 	err  error  // set if there was no valid reply
 
 	name   string        // of the node that replied
-	offset time.Duration // how far its date is ahead, if it has sent one
+	offset time.Duration // how far its date is ahead
 }
 
 // joiner polls the other nodes, and finds or creates the node's cluster.
@@ -121,16 +121,12 @@ func (j *joiner) pollPeer(ctx context.Context, from string, p *peer) (m peerStat
 		return m, fmt.Errorf("the connection closed after the reply")
 	}
 	m.id, m.name = hello.Node, hello.Name
-	if m.Date != nil {
-		m.offset = date.Offset(askedDate, m.Date.Now, n.cfg.Clock.Now())
-	}
+	m.offset = date.Offset(askedDate, m.Date.Now, n.cfg.Clock.Now())
 	if p != nil {
 		p.gateways.Store(&m.Gateways)
 		p.leaseInfo.Store(&m.Lease)
 		p.nonce.Store(m.Nonce)
-		if m.Clock != 0 {
-			p.drift.record(reading{process: m.Nonce, peerTime: m.Clock, sent: asked, arrived: arrived})
-		}
+		p.drift.record(reading{process: m.Nonce, peerTime: m.Clock, sent: asked, arrived: arrived})
 		p.lastReply.Store(n.now().UnixNano())
 	}
 	return m, nil

@@ -4,12 +4,10 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/limit"
-	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -34,13 +32,12 @@ func TestDomains(t *testing.T) {
 		gateway := openGateway(t, "g", first.addr)
 		<-gateway.Registered()
 
-		// Neither an empty nor a refused first set prevents a rollback.
 		if err := replaceDomains(t, second.Domains(), "[]", false); err != nil {
 			t.Fatal(err)
 		}
 		err := replaceDomains(t, second.Domains(), "domain: a\n#"+strings.Repeat("x", envoyconfig.MaxBytes), false)
-		if _, refused := errors.AsType[*raftfsm.RefusedError](err); !refused || first.raft.View().UsedLevel() > raftfsm.Level {
-			t.Fatalf("too large a set: %v; the cluster uses level %d", err, first.raft.View().UsedLevel())
+		if _, refused := errors.AsType[*raftfsm.RefusedError](err); !refused {
+			t.Fatalf("too large a set: %v", err)
 		}
 		if err := replaceDomains(t, gateway.Domains(), "domain: a\n", false); err == nil || !strings.Contains(err.Error(), "a gateway cannot make changes") {
 			t.Errorf("a change at a gateway: %v", err)
@@ -67,24 +64,6 @@ func TestDomains(t *testing.T) {
 			})
 			<-done
 			eventually(t, "the domains at the gateway", func() bool { return gateway.Domains().View().Text() == step.want })
-		}
-		if used := first.raft.View().UsedLevel(); used != raftfsm.DomainLevel {
-			t.Errorf("the cluster uses level %d", used)
-		}
-
-		// A gateway prevents only the policies that it cannot read, whichever member it subscribes to.
-		cost, err := policy.ReadOne([]byte(`{"limit": 1, "window": "1s", "cost": "tokens"}`), "p", limit.Bounds{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, level := range []uint64{raftfsm.ReservationLevel, raftfsm.Level} {
-			first.subscribers.old[level].Store(&seenGateway{"old", first.now().Add(time.Hour)})
-			if err := replaceDomains(t, second.Domains(), "domain: a\n", false); err != nil {
-				t.Errorf("domains with a gateway of level %d: %v", level, err)
-			}
-			if err := second.checkReaders(raftfsm.PolicySet{Rule: cost}); (err != nil) != (level < raftfsm.ReservationLevel) {
-				t.Errorf("COST with a gateway of level %d: %v", level, err)
-			}
 		}
 	})
 }

@@ -75,7 +75,7 @@ func OpenGateway(cfg GatewayConfig) (*Gateway, error) {
 	g := &Gateway{cfg: cfg, follower: raftfsm.NewFollower(hex.EncodeToString(id)), ready: make(chan struct{})}
 	b := bus.DefaultConfig()
 	b.Credentials, b.Dial, b.Events, b.Now = cfg.Credentials, cfg.Dial, cfg.Events, cfg.Now
-	b.Adopt = cfg.Adopt
+	b.Adopt, b.TooOld = cfg.Adopt, refuseOldRelease
 	b.Identity = func() bus.Identity {
 		return bus.Identity{Cluster: g.follower.View().Cluster, Node: g.follower.ID(), Name: cfg.Name, Level: raftfsm.BuildLevel}
 	}

@@ -17,7 +17,7 @@ const gatewaySecret = "the secret of gateways"
 // acceptGateways returns an option that makes a member accept the gateway secret.
 func acceptGateways(t *testing.T) func(*BusConfig) {
 	t.Helper()
-	c, err := bus.FromSecrets([]byte(secret), []byte(gatewaySecret))
+	c, err := bus.FromSecretLists([]string{secret}, []string{gatewaySecret})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func acceptGateways(t *testing.T) func(*BusConfig) {
 
 func openGateway(t *testing.T, name string, join ...string) *Gateway {
 	t.Helper()
-	c, err := bus.FromGatewaySecret([]byte(gatewaySecret))
+	c, err := bus.FromSecretLists(nil, []string{gatewaySecret})
 	if err != nil {
 		t.Fatal(err)
 	}

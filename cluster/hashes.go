@@ -35,7 +35,7 @@ func newHashWatch(n *Node) *hashWatch {
 	return w
 }
 
-// Difference returns how this node's state compares with that of the other members. Its type is internal and may change.
+// Difference returns how this node's state compares with that of the other members.
 func (n *Node) Difference() activity.Difference { return *n.hashes.difference.Load() }
 
 // sampleHashes hashes the state until the node closes.

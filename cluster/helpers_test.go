@@ -145,7 +145,7 @@ var _ io.Writer = testOutput{}
 
 func credentials(t *testing.T, secret string) func() *bus.Credentials {
 	t.Helper()
-	c, err := bus.FromSecrets([]byte(secret), nil)
+	c, err := bus.FromSecretLists([]string{secret}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -81,10 +81,8 @@ func (g *Gateway) watchOwners() {
 	}
 }
 
-// Slowness returns what this node knows about slow members. Its type is internal and may change.
+// Slowness returns what this node knows about slow members.
 func (n *forwarder) Slowness() (s activity.Slowness) {
-	j := n.verdicts.load()
-	s.Suspect, s.Obstacle = j.Suspect, j.Obstacle
 	for _, m := range n.log.View().Members() {
 		if p := n.knownPeer(m.ID); p != nil && m.Epoch != 0 && (p.breaker.late.lasts() || p.pings.lasts()) {
 			s.Late = append(s.Late, m.Name)

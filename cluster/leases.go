@@ -419,7 +419,7 @@ func (l *leaseLoop) takeOver(t lease.TakeOver) {
 		command.Witnesses = append(command.Witnesses, raftfsm.Witness{ID: string(w.Node), Epoch: w.Epoch})
 	}
 	name := l.n.nameOf(string(t.Node))
-	err := l.n.proposeTakeOver(l.n.ctx, command)
+	err := l.n.propose(l.n.ctx, command)
 	switch {
 	case err == nil:
 		l.n.cfg.Log.Warn("an unresponsive node was declared down", "node", name, "epoch", t.Epoch)

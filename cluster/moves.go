@@ -209,7 +209,6 @@ func (n *Node) nextMove(view *raftfsm.View, refused map[string]bool, large map[u
 
 // mostSlots returns how many slots one handover from a member may have. Each handover takes three round trips, and a
 // member that is drained for being slow serves none of its slots in time meanwhile. So only moveBytes limits that one.
-// Such a drain needs release 0.6.0 on all members, as does a handover of more than moveBatch slots.
 func mostSlots(view *raftfsm.View, from string) int {
 	if m, _ := view.Member(from); m.Slow {
 		return slots
@@ -366,6 +365,6 @@ func (n *Node) ForceWithdraw(name string, done func(error)) {
 			return &raftfsm.RefusedError{Reason: "this node is still running: stop it and send the command to another node"}
 		}
 		targets := l.takeoverTargets(lease.NodeID(m.ID))
-		return n.proposeTakeOver(ctx, raftfsm.TakeOver{Node: m.ID, Epoch: m.Epoch, Targets: targets, Forced: true})
+		return n.propose(ctx, raftfsm.TakeOver{Node: m.ID, Epoch: m.Epoch, Targets: targets, Forced: true})
 	})
 }

@@ -116,7 +116,7 @@ func TestPrepareSkipsOnlyUnchangedSlots(t *testing.T) {
 
 		register("b")
 		register("c")
-		l.apply(raftfsm.UseLevel{Level: raftfsm.GapLevel})
+		l.apply(raftfsm.UseLevel{Level: raftfsm.MinLevel})
 		assign(a, 0, 9)
 		assign(b, 10, 19)
 		assign(c, 20, 29)

@@ -29,7 +29,7 @@ func (m memberRecords) ChangeRecords(changes []policy.RecordChange, done func(po
 	})
 }
 
-// checkRecordChanges keeps invalid changes out of the Raft log, where they would raise the feature level.
+// checkRecordChanges keeps invalid changes out of the Raft log.
 func checkRecordChanges(changes []policy.RecordChange) error {
 	if len(changes) == 0 || len(changes) > policy.MaxRecordChanges {
 		return refusal("one write may change 1 to %d records, got %d", policy.MaxRecordChanges, len(changes))

@@ -109,9 +109,9 @@ func TestPlanReplicas(t *testing.T) {
 				t.Errorf("%s: the replicas form %d ranges, want %d", what, n, len(want))
 			}
 		}
-		l.apply(raftfsm.Register{Member: raftfsm.Member{ID: l.id("b"), Name: "b", Level: raftfsm.Level}})
+		l.apply(raftfsm.Register{Member: raftfsm.Member{ID: l.id("b"), Name: "b", Level: raftfsm.MinLevel}})
 		expect("one other", slots, slots, map[string]int{"b": slots})
-		l.apply(raftfsm.Register{Member: raftfsm.Member{ID: l.id("c"), Name: "c", Level: raftfsm.Level}})
+		l.apply(raftfsm.Register{Member: raftfsm.Member{ID: l.id("c"), Name: "c", Level: raftfsm.MinLevel}})
 		expect("two others", slots/3, slots/2, map[string]int{"b": slots / 3, "c": slots / 3})
 		l.apply(raftfsm.NodeDrain{ID: l.id("b"), Leaves: true})
 		expect("one leaves", slots/3, 2*slots/3, map[string]int{"c": slots})
@@ -119,18 +119,6 @@ func TestPlanReplicas(t *testing.T) {
 		expect("none takes slots", 0, slots, map[string]int{"b": slots / 3, "c": slots / 3})
 		l.apply(raftfsm.TakeOver{Node: l.id("b"), Epoch: l.epoch("b"), Forced: true})
 		expect("one is down", 0, slots, map[string]int{"c": slots})
-	})
-}
-
-// No replicas are planned while a member runs a version without replication.
-func TestNoReplicasForOldNodes(t *testing.T) {
-	servertest.Simulate(t, func(t *testing.T) {
-		l := newLog(t)
-		l.apply(raftfsm.Register{Member: raftfsm.Member{ID: l.id("b"), Name: "b", Level: raftfsm.ReplicaLevel - 1}})
-		l.apply(raftfsm.Assign{Owner: l.id("a"), Slots: []raftfsm.Range{{First: 0, Last: slots - 1}}})
-		if n := l.commitPlan("a"); n != 0 {
-			t.Errorf("%d slots", n)
-		}
 	})
 }
 

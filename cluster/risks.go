@@ -36,7 +36,7 @@ type awaitedAt struct {
 // LacksCopy reports whether a slot is served without its earlier counts; see raftfsm.Gaps.LackCopy.
 func (n *forwarder) LacksCopy(slot uint16) bool { return n.log.View().Gaps(slot).LackCopy() }
 
-// Missing returns which slots lack a copy, as far as this node knows. Its type is internal and may change.
+// Missing returns which slots lack a copy, as far as this node knows.
 func (n *forwarder) Missing() (missing activity.Missing) {
 	view := n.log.View()
 	for _, gaps := range view.AllGaps() {

@@ -13,7 +13,7 @@ import (
 )
 
 // callPing is a call on the lease lane, where it does not queue behind requests. Request and reply are each a
-// condition as JSON, or both are empty. Members before 0.6.0 refuse it, which shows their speed just as well.
+// condition as JSON, or both are empty.
 const callPing byte = 2
 
 const (
@@ -25,7 +25,7 @@ const (
 type condition struct {
 	fitness.Report
 
-	Contact discovery.Contact `json:"contact,omitzero"` // members before 0.7.0 omit it
+	Contact discovery.Contact `json:"contact,omitzero"`
 
 	heard time.Time // by the receiver's forwarder.now
 }
@@ -141,7 +141,7 @@ func (w *slowWatch) endRound(contact discovery.Contact) {
 			p.pings.forget()
 		}
 		unreachable := m.Epoch == 0 || !n.alive(p)
-		if unreachable && w.recent(p) == nil { // a member before 0.6.0 never sends a condition
+		if unreachable && w.recent(p) == nil { // one that cannot be called may still call
 			own.Silent = append(own.Silent, m.ID)
 			p.breaker.late.note()
 			p.pings.forget() // or it would be slow when it returns

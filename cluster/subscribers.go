@@ -45,7 +45,7 @@ const (
 type gatewayUpdate struct {
 	Sharers int    `json:"sharers"`
 	Leader  string `json:"leader"` // node ID of the Raft leader
-	Date    int64  `json:"date"`   // see majorityDate; members before 0.6.0 omit it
+	Date    int64  `json:"date"`   // see majorityDate
 }
 
 func (s *subscribers) record(id string, now time.Time) {
@@ -136,7 +136,7 @@ func (s *subscribers) serveGateway(c *bus.Conn) error {
 			return err // the gateway tries another member
 		}
 		s.record(c.Peer().Node, n.now())
-		if index, err = n.raft.TellLevel(w, index, uint64(c.Peer().Level)); err != nil {
+		if index, err = n.raft.Tell(w, index, uint64(c.Peer().Level)); err != nil {
 			return err
 		}
 		if level := c.Peer().Level; level < raftfsm.BuildLevel {

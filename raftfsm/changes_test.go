@@ -328,44 +328,18 @@ func TestUndoOfALargeImport(t *testing.T) {
 	}
 }
 
-func TestOldGatewayGetsTheInnerEntry(t *testing.T) {
+func TestGatewayGetsTheInnerEntry(t *testing.T) {
 	m, gateway := newMachine(t), NewFollower(nodeID(9))
 	m.must(golden(t)["policy-replace-1"])
-	full := syncAtLevel(t, m, gateway, Level)
-	m.must(UseLevel{GapLevel})
+	full := syncFollower(t, m, gateway)
+	m.must(UseLevel{MinLevel})
 	m.must(byAda(PolicyDelete{Name: "small"}))
 	m.must(goldenResets())
-	sent := syncAtLevel(t, m, gateway, Level)
-	if v := gateway.View(); sent > full/4 || v.Policies.Len() != 1 || v.UsedLevel() > Level {
-		t.Errorf("%d of %d bytes give %d policies at level %d", sent, full, v.Policies.Len(), v.UsedLevel())
+	sent := syncFollower(t, m, gateway)
+	if v := gateway.View(); sent > full/4 || v.Policies.Len() != 1 || len(historyLines(v)) > 0 {
+		t.Errorf("%d of %d bytes give %d policies and the history %q", sent, full, v.Policies.Len(), historyLines(v))
 	}
-}
-
-func TestOnlyARecordedChangeEndsRollback(t *testing.T) {
-	servertest.Simulate(t, func(t *testing.T) {
-		_, others := awaitLeader(t, newNetwork(t).bootstrap(3))
-		n := others[0]
-		write := func(c Command, recorded bool) {
-			t.Helper()
-			_, err := n.ProposeAs(t.Context(), ada(), c)
-			must(t, err)
-			if v := n.View(); (v.UsedLevel() == GapLevel) != recorded || (len(historyLines(v)) > 0) != recorded {
-				t.Fatalf("%+v: level %d, history %q", c, v.UsedLevel(), historyLines(v))
-			}
-		}
-		set := PolicySet{Rule: rule(t, "p", `"limit": 1, "window": "1s"`)}
-		write(registerAt(CallerLevel), false)
-		write(set, false)
-		if n.limit("p") != 1 || n.View().History().Paused == nil {
-			t.Error("with an old member, the write must succeed, and the history must say why it is empty")
-		}
-		upgraded := registerAt(GapLevel)
-		upgraded.Nonce++
-		write(upgraded, false)
-		write(set, false)
-		write(PolicyDelete{Name: "p"}, true)
-		if err := n.ProposeForget(t.Context(), 1); !strings.Contains(fmt.Sprint(err), "too old for rlserver history forget") {
-			t.Errorf("a member of GapLevel would halt at that entry: %v", err)
-		}
-	})
+	if gateway.View().GatewayHash() != m.View().GatewayHash() {
+		t.Error("the hashes differ")
+	}
 }

@@ -156,6 +156,14 @@ func (tn *testNode) kill() {
 // bootstrap starts and registers a new cluster of count nodes, named n1, n2 and so on.
 func (w *network) bootstrap(count int) []*testNode {
 	w.t.Helper()
+	all := w.found(count)
+	w.register(all...)
+	return all
+}
+
+// found is bootstrap without the registrations. It returns before the first election.
+func (w *network) found(count int) []*testNode {
+	w.t.Helper()
 	var all []*testNode
 	var servers []Server
 	for i := range count {
@@ -171,7 +179,6 @@ func (w *network) bootstrap(count int) []*testNode {
 			w.t.Fatal(err)
 		}
 	}
-	w.register(all...)
 	return all
 }
 
@@ -489,40 +496,6 @@ func TestRemoveWhileSlotsMove(t *testing.T) {
 		err := second.Remove(t.Context(), "n2")
 		if want := "not done within 2.5s: 10 slots of n2 are still moving to other nodes: try again; nothing was changed"; !errors.Is(err, policy.ErrNotWritten) || err.Error() != want {
 			t.Errorf("%v, want %s", err, want)
-		}
-	})
-}
-
-// Propose refuses an entry type that an older member cannot read. Once the Raft log contains such
-// an entry, older versions cannot register.
-func TestOlderMembers(t *testing.T) {
-	servertest.Simulate(t, func(t *testing.T) {
-		n := newNetwork(t).bootstrap(1)[0]
-		older := Register{Member{ID: nodeID(1), Name: "older", Level: Level - 1, Lease: 1}}
-		if _, err := n.Propose(t.Context(), older); err != nil {
-			t.Fatal(err)
-		}
-		newest := SetBalance{BalancePaused}
-		var refused *RefusedError
-		if _, err := n.Propose(t.Context(), newest); !errors.As(err, &refused) || err.Error() != "node older is too old for set-balance: upgrade it (it has feature level 2, and needs 3)" {
-			t.Errorf("Propose with an older member: %v", err)
-		}
-		if n.View().Balance == BalancePaused {
-			t.Error("the refused command was applied")
-		}
-		if _, err := n.Propose(t.Context(), PolicyDelete{Name: "a"}); err != nil {
-			t.Errorf("Propose of a command that all members can read: %v", err)
-		}
-		upgraded := older
-		upgraded.Level, upgraded.Count = Level, 1
-		for _, c := range []Command{upgraded, newest} {
-			if _, err := n.Propose(t.Context(), c); err != nil {
-				t.Fatal(err)
-			}
-		}
-		older.Count = 2
-		if _, err := n.Propose(t.Context(), older); !errors.As(err, &refused) || err.Error() != "the cluster has entries of feature level 3, which this node (level 2) cannot read: upgrade it" {
-			t.Errorf("Register after a downgrade: %v", err)
 		}
 	})
 }

@@ -51,7 +51,7 @@ type Config struct {
 	// StoreDelay, if not nil, is called before each write to the Raft log. Tests use it to simulate
 	// a slow or hung disk.
 	StoreDelay func()
-	// Timer, if not nil, times the calls to the Raft log. Its type is internal and may change.
+	// Timer, if not nil, times the calls to the Raft log.
 	Timer *disktime.Timer
 	// Past returns a date, in Unix nanoseconds, that has certainly passed. The leader deletes the policies and grants that
 	// have ended by then. If Past is nil, the leader believes Now.

@@ -60,7 +60,6 @@ func TestElectionDuringChangeOfVoters(t *testing.T) {
 func TestElectionInEveryLogState(t *testing.T) {
 	servertest.Long(t)
 	move := []string{"x a b (c)", "x a b c", "x a (b) c", noop}
-	demotion := move[1:]
 	for _, test := range []struct {
 		name string
 		log  []string
@@ -70,7 +69,6 @@ func TestElectionInEveryLogState(t *testing.T) {
 		{"a vote moves", move, "x", survivors{}},
 		{"a vote moves between other entries", slices.Insert(move[:3:3], 2, noop), "x", survivors{}},
 		{"restart from snapshots", move, "x", survivors{snapshots: true}},
-		{"only the demoted node is new", demotion, "x", survivors{old: "a c"}},
 		{"a voter is removed", []string{"x a b c", "x a c", noop}, "x", survivors{}},
 		{"five voters remain", []string{"x a b c d e", "x a (b) c d e"}, "x", survivors{}},
 		{"the leader demotes itself and restarts", []string{"x a b c", "(x) a b c", noop}, "a", survivors{}},
@@ -258,8 +256,8 @@ func (s *memoryStore) DeleteRange(lo, hi uint64) error {
 
 // survivors describes how startSurvivors runs the nodes.
 type survivors struct {
-	snapshots bool   // each node restarts, with its committed entries in a Raft snapshot
-	old       string // these nodes treat vote requests as release 0.2.0 does
+	snapshots bool // each node restarts, with its committed entries in a Raft snapshot
+
 }
 
 // startSurvivors runs connected Raft nodes in memory until the test ends. Each string in log is a
@@ -275,11 +273,7 @@ func startSurvivors(t *testing.T, log []string, states map[string]logState, how 
 			transports[id].Connect(raft.ServerAddress(other), to)
 		}
 		trans := newPausingTransport(t.Context(), transports[id], time.Now)
-		if strings.Contains(how.old, id) {
-			go receiveAsOldRelease(trans)
-		} else {
-			go trans.receive()
-		}
+		go trans.receive()
 		if how.snapshots {
 			nodes[id] = startWithLog(t, trans, log[:state.length], state.commit)
 			continue
@@ -293,18 +287,6 @@ func startSurvivors(t *testing.T, log []string, states map[string]logState, how 
 		must(t, transports[id].AppendEntries("", raft.ServerAddress(id), last, &raft.AppendEntriesResponse{}))
 	}
 	return nodes
-}
-
-func receiveAsOldRelease(trans *pausingTransport) {
-	for {
-		select {
-		case rpc := <-trans.transport.Consumer():
-			rpc.Command = trans.admitCandidate(rpc.Command)
-			trans.deliver(rpc)
-		case <-trans.ctx.Done():
-			return
-		}
-	}
 }
 
 // startWithLog starts one node. It has a Raft snapshot of the first saved entries, unless saved is 0.

@@ -31,7 +31,7 @@ const (
 	TypeSetReplica    Type = 13 // names the node that holds the replica of some slots
 	TypeSetBalance    Type = 14 // sets the rebalancing mode
 
-	TypeUseReservations Type = 15 // records the first use of a feature of ReservationLevel
+	TypeUseReservations Type = 15 // records the first use of a feature of reservationLevel
 	TypeUseLevel        Type = 16 // records the first use of a higher feature level
 	TypeDomainReplace   Type = 17 // replaces the Envoy domains atomically
 	TypeNodeExpire      Type = 18 // deletes a member that is down, and lets it return
@@ -76,26 +76,26 @@ func kinds() map[Type]kind {
 		TypeMove:          {"move", 2, readAs(readMove)},
 		TypeNodeDrain:     {"node-drain", 2, readAs(readNodeDrain)},
 		TypeAbortMove:     {"abort-move", 2, readAs(readAbortMove)},
-		TypeSetReplica:    {"set-replica", ReplicaLevel, readAs(readSetReplica)},
+		TypeSetReplica:    {"set-replica", 3, readAs(readSetReplica)},
 		TypeSetBalance:    {"set-balance", 3, readAs(readSetBalance)},
 
-		TypeUseReservations: {"use-reservations", ReservationLevel, readAs(readUseReservations)},
-		TypeUseLevel:        {"use-level", DomainLevel, readAs(readUseLevel)},
-		TypeDomainReplace:   {"domain-replace", DomainLevel, readAs(readDomainReplace)},
-		TypeNodeExpire:      {"node-expire", DomainLevel, readAs(readNodeExpire)},
+		TypeUseReservations: {"use-reservations", reservationLevel, readAs(readUseReservations)},
+		TypeUseLevel:        {"use-level", domainLevel, readAs(readUseLevel)},
+		TypeDomainReplace:   {"domain-replace", domainLevel, readAs(readDomainReplace)},
+		TypeNodeExpire:      {"node-expire", domainLevel, readAs(readNodeExpire)},
 
-		TypeRecordsChange: {"records-change", CallerLevel, readAs(readRecordsChange)},
-		TypeGrantSet:      {"grant-set", CallerLevel, readAs(readGrantSet)},
-		typeGrantsExpire:  {"grants-expire", CallerLevel, readAs(readGrantsExpire)},
+		TypeRecordsChange: {"records-change", callerLevel, readAs(readRecordsChange)},
+		TypeGrantSet:      {"grant-set", callerLevel, readAs(readGrantSet)},
+		typeGrantsExpire:  {"grants-expire", callerLevel, readAs(readGrantsExpire)},
 
-		typeCopiesReturned: {"copies-returned", GapLevel, readAs(readCopiesReturned)},
-		typeSetZone:        {"set-zone", GapLevel, readAs(readSetZone)},
-		typeSigned:         {"signed", GapLevel, readAs(readSigned)},
-		typeUndo:           {"undo", GapLevel, readAs(readUndo)},
-		typeResetsNoted:    {"resets-noted", GapLevel, readAs(readResetsNoted)},
-		typeListChange:     {"list-change", GapLevel, readAs(readListChange)},
-		typePiece:          {"piece", GapLevel, readAs(readPiece)},
-		typePiecesDrop:     {"pieces-drop", GapLevel, readAs(readPiecesDrop)},
+		typeCopiesReturned: {"copies-returned", gapLevel, readAs(readCopiesReturned)},
+		typeSetZone:        {"set-zone", gapLevel, readAs(readSetZone)},
+		typeSigned:         {"signed", gapLevel, readAs(readSigned)},
+		typeUndo:           {"undo", gapLevel, readAs(readUndo)},
+		typeResetsNoted:    {"resets-noted", gapLevel, readAs(readResetsNoted)},
+		typeListChange:     {"list-change", gapLevel, readAs(readListChange)},
+		typePiece:          {"piece", gapLevel, readAs(readPiece)},
+		typePiecesDrop:     {"pieces-drop", gapLevel, readAs(readPiecesDrop)},
 
 		typeForget: {"forget", prefetchLevel, readAs(readForget)},
 

@@ -48,7 +48,7 @@ func (n *Node) deleteExpired(ctx context.Context) error {
 	return nil
 }
 
-// deleteEndedGrants deletes grants that no longer count. That frees their memory, and admits older gateways.
+// deleteEndedGrants deletes grants that no longer count. That frees their memory.
 func (n *Node) deleteEndedGrants(ctx context.Context) (err error) {
 	now := n.past()
 	for first := range n.View().Policies.Records().AllGrants() {

@@ -121,7 +121,7 @@ func (v *View) GivenUp() (slots uint64, node string) { return v.gaps.givenUp, v.
 
 // openGaps adds a gap to each slot of a node that is about to be taken over.
 func (s *state) openGaps(owner string, index uint64) {
-	if s.level < GapLevel {
+	if s.level < gapLevel {
 		return
 	}
 	next := map[uint16]Gaps{}

@@ -12,7 +12,7 @@ func newGapMachine(t *testing.T) (m *machine, before uint64) {
 	t.Helper()
 	m = newMachine(t)
 	for i := 1; i <= 4; i++ {
-		m.must(Register{Member{ID: nodeID(i), Name: fmt.Sprint("n", i), Level: GapLevel}})
+		m.must(Register{Member{ID: nodeID(i), Name: fmt.Sprint("n", i), Level: gapLevel}})
 	}
 	m.must(SetZone{nodeID(1), "a"})
 	before = m.must(Assign{nodeID(1), []Range{{5, 5}}}).Version
@@ -71,18 +71,5 @@ func TestGoldenGaps(t *testing.T) {
 	want := m.returnCopy(2, Stamp{before, 9})
 	if v := checkGoldenSnapshot(t, m, "gaps"); !reflect.DeepEqual(v.Gaps(5), want) || v.Zone(nodeID(1)) != "a" {
 		t.Errorf("the gaps are %+v, and the zones %v", v.Gaps(5), v.zones)
-	}
-}
-
-func TestOldGatewayGetsNoGaps(t *testing.T) {
-	m, before := newGapMachine(t)
-	f := NewFollower(nodeID(9))
-	syncAtLevel(t, m, f, CallerLevel)
-	first := f.View()
-	m.returnCopy(2, Stamp{before, 9})
-	m.must(SetZone{nodeID(2), "b"})
-	syncAtLevel(t, m, f, CallerLevel)
-	if v := f.View(); v.Index != m.index || !v.SameSlots(first) || v.UsedLevel() != CallerLevel || len(v.gaps.bySlot)+len(v.zones) > 0 {
-		t.Errorf("the gateway has %+v", v)
 	}
 }

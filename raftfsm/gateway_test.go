@@ -77,7 +77,7 @@ func TestFollowersHaveTheSameState(t *testing.T) {
 		if f.View().Balance != BalancePaused {
 			t.Error("a follower does not know that the balance is paused")
 		}
-		if !bytes.Equal(stateBytes(t, f.View()), stateBytes(t, m.View())) {
+		if !bytes.Equal(stateBytes(t, f.View()), stateBytes(t, m.View())) || f.View().GatewayHash() != m.View().GatewayHash() {
 			t.Error("the states differ")
 		}
 	}

@@ -40,8 +40,8 @@ func golden(t *testing.T) map[string]Command {
 		"set-balance-1":    SetBalance{BalancePaused},
 		"set-replica-1":    SetReplica{nodeID(1), 7, nodeID(2), 8, []SlotVersion{{5, 6}, {16383, 300}}},
 
-		"use-reservations-1": UseLevel{ReservationLevel},
-		"use-level-1":        UseLevel{DomainLevel},
+		"use-reservations-1": UseLevel{reservationLevel},
+		"use-level-1":        UseLevel{domainLevel},
 		"domain-replace-1":   DomainReplace{domains(t, goldenDomains), true},
 		"node-expire-1":      NodeExpire{nodeID(2)},
 		"policy-replace-1-temporary": PolicyReplace{Rules: []*policy.Rule{
@@ -169,7 +169,7 @@ func TestGoldenDomains(t *testing.T) {
 	m.must(DomainReplace{Domains: domains(t, "domain: first\n")})
 	m.must(golden(t)["domain-replace-1"])
 	v := checkGoldenSnapshot(t, m, "domains")
-	if got, want := versions(v), "api=2 first=1 shop=2"; got != want || v.UsedLevel() != DomainLevel {
+	if got, want := versions(v), "api=2 first=1 shop=2"; got != want || v.UsedLevel() != domainLevel {
 		t.Errorf("the domains are %s at level %d, want %s", got, v.UsedLevel(), want)
 	}
 	if r, _ := v.Domains.Get("shop").Match([]envoyconfig.Entry{{Key: "plan", Value: "basic"}}); r == nil || r.Requests != 7 || !r.Quota {

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/rlserver/rlserver/internal/base/invariant"
+	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -16,6 +17,14 @@ import (
 // snapshots do not store. It also leaves out detours, the pieces of incomplete entries, and all of the history but its
 // latest ID, which may take many megabytes. Members of different releases compare it.
 func (v *View) Hash() uint64 { return new(hasher).hash(v) }
+
+// GatewayHash is Hash without the history, which gateways lack. It is equal for a member and its gateways, unless
+// the cluster uses a feature level above theirs.
+func (v *View) GatewayHash() uint64 {
+	ofGateway := *v
+	ofGateway.history = history.Log{}
+	return ofGateway.Hash()
+}
 
 // assertHashEvery is the number of entries between two assertions of the hash. One for each entry would take a third of make soak.
 const assertHashEvery = 16

@@ -34,7 +34,7 @@ func (s *sampler) next() *View {
 }
 
 // SampleHash returns the Index and Hash of a view since the last call. Members that call it at the same interval get
-// a common index about every second time, or more often. Calls must not overlap. It is internal and may change.
+// a common index about every second time, or more often. Calls must not overlap.
 func (n *Node) SampleHash() (index, hash uint64) {
 	v := n.fsm.sampler.next()
 	return v.Index, n.fsm.hasher.hash(v)

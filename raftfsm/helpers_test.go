@@ -149,7 +149,7 @@ func randomCommand(tb testing.TB, rng *rand.Rand) Command {
 		return Found{nodeID(99)}
 	case 1:
 		n := rng.IntN(4)
-		return Register{Member{ID: nodeID(n), Name: random("a b c"), Addr: fmt.Sprintf("h%d:7379", n), BusAddr: "h:1", Nonce: rng.Uint64(), Count: 1, Level: Level, Lease: 1e9}}
+		return Register{Member{ID: nodeID(n), Name: random("a b c"), Addr: fmt.Sprintf("h%d:7379", n), BusAddr: "h:1", Nonce: rng.Uint64(), Count: 1, Level: firstLevel, Lease: 1e9}}
 	case 2:
 		return NodeRemove{nodeID(rng.IntN(4))}
 	case 3:

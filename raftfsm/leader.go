@@ -41,8 +41,8 @@ func (n *Node) maintenanceLoop() {
 	}
 }
 
-// maintain runs one round of the leader's duties: it gives a new cluster its id, adjusts the
-// voters, and deletes expired policies.
+// maintain runs one round of the leader's duties: it raises the feature level, gives a new cluster
+// its id, adjusts the voters, and deletes expired policies.
 func (n *Node) maintain() error {
 	if n.transferring.Load() {
 		return nil
@@ -61,6 +61,11 @@ func (n *Node) maintain() error {
 		}
 		n.downSince = nil
 		n.leading.Store(true)
+	}
+	if n.View().Level() >= MinLevel {
+		if err := n.reachMinLevel(ctx); err != nil {
+			return err
+		}
 	}
 	if n.View().Cluster == "" {
 		id, err := newID(n.cfg.Rand)

@@ -10,6 +10,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/policy"
@@ -19,6 +22,28 @@ func registerAt(level uint64) Register {
 	return Register{Member{ID: nodeID(1), Name: "other", Level: level, Lease: 1}}
 }
 
+// bootstrapWithOldMember is bootstrap with stored Raft logs, in which a stopped member has registered with a level.
+func (w *network) bootstrapWithOldMember(count int, level uint64) []*testNode {
+	t := w.t
+	t.Helper()
+	all := w.found(count)
+	for i, n := range all {
+		n.kill()
+		bolt, err := openStore(n.dir)
+		must(t, err)
+		entry := &raft.Log{Index: 2, Term: 1, Data: Encode(requestID(1000), registerAt(level))}
+		must(t, errors.Join(newStore(bolt, time.Now, func(error) {}).StoreLog(entry), bolt.Close()))
+		all[i] = w.start(n.dir, n.name)
+	}
+	for _, n := range all {
+		for _, other := range all {
+			n.Heard(other.ID(), other.addr)
+		}
+	}
+	w.register(all...)
+	return all
+}
+
 // levelCommands returns one command of each type that can need the given level. The first is
 // UseLevel.
 func levelCommands(t *testing.T, level uint64) []Command {
@@ -26,16 +51,17 @@ func levelCommands(t *testing.T, level uint64) []Command {
 	plain := rule(t, "a", `"limit": 1, "window": "1s", "tier": "a"`)
 	streams := rule(t, "streams", `"limit": 1, "window": "1s", "algo": "concurrency"`)
 	return append([]Command{UseLevel{level}}, map[uint64][]Command{
-		ReservationLevel: {PolicySet{Rule: streams}, PolicyReplace{Rules: []*policy.Rule{plain, streams}}},
-		DomainLevel:      {DomainReplace{Domains: domains(t, "domain: a\n")}},
-		GapLevel:         {golden(t)["copies-returned-1"], golden(t)["set-zone-1"]},
+		reservationLevel: {PolicySet{Rule: streams}, PolicyReplace{Rules: []*policy.Rule{plain, streams}}},
+		domainLevel:      {DomainReplace{Domains: domains(t, "domain: a\n")}},
+		gapLevel:         {golden(t)["copies-returned-1"], golden(t)["set-zone-1"]},
 		prefetchLevel: {
 			keysDomain(t), byAda(keysDomain(t)),
 			PolicySet{Rule: rule(t, "p", `"limit": 100, "window": "1s", "prefetch": true`)},
 			PolicySet{Rule: rule(t, "p", `"limit": 100, "window": "1d", "algo": "fixed-window", "overage": "unlimited"`)},
 			PolicySet{Rule: rule(t, "p", `"price": 0`)},
 		},
-		CallerLevel: {
+		fairLevel: {PolicySet{Rule: rule(t, "p", `"limit": 100, "window": "1s", "per": [], "fair": ["client"]`)}},
+		callerLevel: {
 			PolicySet{Rule: rule(t, "p", `"exempt": true`)},
 			PolicySet{Rule: rule(t, "p", `"limit": 0, "attr": {"address": ["10.0.0.0/8", "::1"]}`)},
 			PolicySet{Rule: rule(t, "p", `"limit": 1, "window": "1s", "prefix6": 48`)},
@@ -57,7 +83,7 @@ func TestOldGatewayGetsNoUndoThatItCannotRead(t *testing.T) {
 	index := m.View().Index
 	reverse, _ := m.reverse(2)
 	m.must(byAda(reverse))
-	if _, err := m.sendUpdates(bufio.NewWriter(io.Discard), index, GapLevel); err == nil || !strings.Contains(err.Error(), "descriptor_keys") {
+	if _, err := m.sendUpdates(bufio.NewWriter(io.Discard), index, gapLevel); err == nil || !strings.Contains(err.Error(), "descriptor_keys") {
 		t.Errorf("got %v, want the gateway to be refused", err)
 	}
 }
@@ -68,15 +94,15 @@ func TestEntryWithAPartOfThePathStaysApplied(t *testing.T) {
 	m.must(registerAt(prefetchLevel))
 	set := PolicySet{Rule: rule(t, "p", `"limit": 1, "window": "1s", "endpoint": "/a/*", "per": ["path.1"]`)}
 	m.must(set)
-	if m.View().UsedLevel() == targetLevel || m.View().CheckMembers(Requires(set)) == nil {
-		t.Errorf("the entry has used the level %d, or a new one would be accepted", m.View().UsedLevel())
+	if used := m.View().UsedLevel(); used > firstLevel {
+		t.Errorf("the entry has used the level %d", used)
 	}
 }
 
 // forEachLevel runs test for each feature level above that of the first release.
 func forEachLevel(t *testing.T, test func(t *testing.T, level uint64)) {
 	t.Helper()
-	for level := uint64(Level + 1); level <= BuildLevel; level++ {
+	for level := uint64(firstLevel + 1); level <= BuildLevel; level++ {
 		t.Run(strconv.FormatUint(level, 10), func(t *testing.T) {
 			t.Parallel()
 			test(t, level)
@@ -115,7 +141,7 @@ func TestLeaderProtectsOldMembers(t *testing.T) { forEachLevel(t, testLeaderProt
 func testLeaderProtectsOldMembers(t *testing.T, level uint64) {
 	t.Helper()
 	servertest.Simulate(t, func(t *testing.T) {
-		n := newNetwork(t).bootstrap(1)[0]
+		n := newNetwork(t).bootstrapWithOldMember(1, firstLevel)[0]
 		serve := func(id uint64, c Command) bool {
 			r, err := n.apply(t.Context(), Encode(requestID(id), c))
 			return err == nil && r.Refusal == Done
@@ -135,7 +161,7 @@ func testLeaderProtectsOldMembers(t *testing.T, level uint64) {
 			checkLog()
 		}
 		for id := uint64(3); id < 60; id += 3 {
-			serve(id, registerAt(BuildLevel))
+			serve(id, registerAt(level))
 			var used bool
 			var wg sync.WaitGroup
 			wg.Go(func() { used = serve(id+1, UseLevel{level}) })
@@ -151,57 +177,87 @@ func testLeaderProtectsOldMembers(t *testing.T, level uint64) {
 	})
 }
 
+// A change that an old member blocks names the cure, and works on every node right after it.
+func TestOldMemberBlocksUntilItReturnsOrIsRemoved(t *testing.T) {
+	var scopes PolicyReplace
+	for i := range policy.MaxScopes + 1 {
+		name := fmt.Sprintf("s%02d", i)
+		scopes.Rules = append(scopes.Rules, rule(t, name, fmt.Sprintf(`"limit": 0, "scope": %q`, name)))
+	}
+	for _, test := range []struct {
+		level   uint64
+		blocked Command
+		cure    Command
+	}{
+		{firstLevel, PolicyDelete{Name: "p"}, NodeRemove{nodeID(1)}},
+		{callerLevel, scopes, registerAt(BuildLevel)},
+		{gapLevel, forget{1}, registerAt(BuildLevel)},
+		{prefetchLevel, scopes, NodeRemove{nodeID(1)}},
+		{slowLevel, levelCommands(t, fairLevel)[1], NodeRemove{nodeID(1)}},
+	} {
+		servertest.Simulate(t, func(t *testing.T) {
+			leader, others := awaitLeader(t, newNetwork(t).bootstrapWithOldMember(3, test.level))
+			n := others[0]
+			_, err := n.ProposeAs(t.Context(), ada(), test.blocked)
+			if _, refused := errors.AsType[*RefusedError](err); !refused || !strings.Contains(err.Error(), "RL.NODE.REMOVE other") {
+				t.Errorf("level %d: got %v, want a refusal that names the cure", test.level, err)
+			}
+			if used := n.View().UsedLevel(); max(used, firstLevel) != test.level {
+				t.Errorf("the cluster uses level %d beside a member of level %d", used, test.level)
+			}
+			_, err = leader.commitOwn(t.Context(), test.cure)
+			must(t, err)
+			if _, err := n.ProposeAs(t.Context(), ada(), test.blocked); err != nil || n.View().UsedLevel() != MinLevel {
+				t.Errorf("level %d, after %T: %v, at level %d", test.level, test.cure, err, n.View().UsedLevel())
+			}
+		})
+	}
+}
+
+func TestIdleClusterReachesMinLevelOnce(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		leader, _ := awaitLeader(t, newNetwork(t).bootstrapWithOldMember(3, slowLevel))
+		cured, err := leader.commitOwn(t.Context(), registerAt(MinLevel))
+		must(t, err)
+		<-time.After(10 * time.Second)
+		entries, _ := leader.fsm.entriesAfter(cured.Index)
+		if len(entries) != 1 || leader.View().UsedLevel() != MinLevel {
+			t.Errorf("%d entries have led to level %d", len(entries), leader.View().UsedLevel())
+		}
+	})
+}
+
+// A gateway gets the state in place of an entry above its level, and is refused while it cannot read a policy.
 func TestOldGateway(t *testing.T) {
+	const level = fairLevel - 1
 	m, f := newMachine(t), NewFollower(nodeID(9))
 	follow := func(c Command) {
 		t.Helper()
 		m.do(c)
-		syncAtLevel(t, m, f, Level)
-		if v := f.View(); v.UsedLevel() > Level || v.Size() != 0 {
+		syncAtLevel(t, m, f, level)
+		if v := f.View(); v.UsedLevel() > level || v.Size() != 0 {
 			t.Fatalf("after %T, the gateway has level %d and %d members", c, v.UsedLevel(), v.Size())
 		}
 	}
 	follow(Found{nodeID(255)})
-	follow(UseLevel{ReservationLevel})
-	follow(registerAt(Level)) // refused, because the node's feature level is too low
-	m.must(levelCommands(t, ReservationLevel)[1])
+	follow(UseLevel{fairLevel})
+	follow(registerAt(level)) // refused, because the node's feature level is too low
+	m.must(levelCommands(t, fairLevel)[1])
 	for _, index := range []uint64{0, f.View().Index} {
 		var refused *RefusedError
-		if _, err := m.sendUpdates(bufio.NewWriter(io.Discard), index, Level); !errors.As(err, &refused) {
+		if _, err := m.sendUpdates(bufio.NewWriter(io.Discard), index, level); !errors.As(err, &refused) {
 			t.Errorf("updates after index %d with an unreadable policy: %v", index, err)
 		}
 	}
-	follow(PolicyDelete{Name: "streams"})
+	follow(PolicyDelete{Name: "p"})
 }
 
-// A gateway that is too old for domains follows all other changes, and never receives a domain.
-func TestOldGatewayWithDomains(t *testing.T) {
-	for _, level := range []uint64{Level, ReservationLevel} {
-		m, running := newMachine(t), NewFollower(nodeID(9))
-		changes := []Command{Found{nodeID(255)}, PolicySet{Rule: rule(t, "p", `"limit": 1, "window": "1s"`)}}
-		changes = append(changes, levelCommands(t, DomainLevel)...)
-		changes = append(changes, registerAt(ReservationLevel), PolicyDelete{Name: "p"})
-		if level == ReservationLevel {
-			changes = append(changes, levelCommands(t, level)...)
-		}
-		for _, c := range changes {
-			m.do(c)
-			for _, f := range []*Follower{running, NewFollower(nodeID(8))} {
-				syncAtLevel(t, m, f, level)
-				if v := f.View(); v.UsedLevel() > level || v.Size() != 0 || versions(v) != "" || v.Policies.Len() != m.View().Policies.Len() {
-					t.Fatalf("after %T, a gateway of level %d has %+v", c, level, v)
-				}
-			}
-		}
-	}
-}
-
-// The node-id file names a level as soon as the node shows it. The domains and the line survive
-// Recover, and a line with a level that this build lacks stops it.
+// The node-id file names MinLevel once the node has registered, even if the cluster cannot use that yet. The domains
+// and the line survive Recover, and a line with a level that this build lacks stops it.
 func TestLevelNote(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		w := newNetwork(t)
-		n := w.bootstrap(1)[0]
+		n := w.bootstrapWithOldMember(1, domainLevel)[0]
 		note := func(level uint64) string {
 			return fmt.Sprintf("%s\nthis directory needs feature level %d: upgrade this node\n", n.ID(), level)
 		}
@@ -211,23 +267,19 @@ func TestLevelNote(t *testing.T) {
 				t.Fatalf("node-id holds %q (%v), want %q", text, err, want)
 			}
 		}
-		check(n.ID() + "\n")
-		for _, level := range []uint64{ReservationLevel, DomainLevel} {
-			_, err := n.Propose(t.Context(), levelCommands(t, level)[1])
-			must(t, err)
-			check(note(level))
-		}
+		check(note(MinLevel))
+		_, err := n.Propose(t.Context(), levelCommands(t, domainLevel)[1])
+		must(t, err)
 		want := versions(n.View())
-		n.NoteLevel(ReservationLevel) // must not lower the level
 		n.kill()
-		_, err := recoverDir(n.dir)
+		_, err = recoverDir(n.dir)
 		must(t, err)
 		n = w.start(n.dir, n.name)
-		if got := versions(n.View()); got != want || got == "" || n.NotedLevel() != DomainLevel {
-			t.Errorf("after Recover, the domains are %q at level %d, want %q", got, n.NotedLevel(), want)
+		if got := versions(n.View()); got != want || got == "" {
+			t.Errorf("after Recover, the domains are %q, want %q", got, want)
 		}
 		n.kill()
-		check(note(DomainLevel))
+		check(note(MinLevel))
 
 		must(t, os.WriteFile(nodeIDPath(n.dir), []byte(note(BuildLevel+1)), 0o600))
 		_, openErr := Open(testConfig(n.dir, n.name, n.fatal))

@@ -25,7 +25,7 @@ type listPolicy struct {
 }
 
 // ChangeList returns the command that makes all changes, unless the version of an old policy is not current.
-// The packed policies among the new ones must have the same ranges. It needs GapLevel, and may change.
+// The packed policies among the new ones must have the same ranges.
 func ChangeList(changes []policy.Change) Command {
 	byName := func(a, b policy.Change) int { return strings.Compare(a.Name, b.Name) }
 	var c listChange

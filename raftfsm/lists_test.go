@@ -56,7 +56,7 @@ func TestRefreshCostsWhatHasChanged(t *testing.T) {
 	saved := len(m.bytes())
 	next := scattered(changed, policy.MaxPacked+changed)
 	refresh := byAda(loadList(t, m.View(), next, 0))
-	if n := testing.AllocsPerRun(1, func() { refresh.run(m.View().state(), m.index+1) }); n > 5000 {
+	if n := testing.AllocsPerRun(1, func() { refresh.apply(m.View().state(), m.index+1) }); n > 5000 {
 		t.Errorf("%v allocations", n)
 	}
 	m.must(refresh)
@@ -117,19 +117,9 @@ func TestUndoOfAShortenedListThatHasEnded(t *testing.T) {
 	expectList(t, m.View(), scattered(0, 2000))
 }
 
-func TestOldGatewayGetsListsAsText(t *testing.T) {
-	m, gateway := newMachine(t), NewFollower("g")
-	for first := range uint32(2) {
-		m.must(byAda(loadList(t, m.View(), scattered(first, 2000), 0)))
-		syncAtLevel(t, m, gateway, CallerLevel)
-		if got := len(gateway.View().Policies.Get("b").Clients); got != 2000-int(first) {
-			t.Errorf("the gateway has %d clients", got)
-		}
-	}
+func TestLongListSurvivesASnapshot(t *testing.T) {
+	m := newMachine(t)
 	m.must(byAda(loadList(t, m.View(), scattered(0, policy.MaxCombinations+1), 0)))
-	if got := m.View().UnreadablePolicy(CallerLevel); !strings.Contains(got, "more than 100000 ranges") {
-		t.Errorf("got %q", got)
-	}
 	if !bytes.Equal(restored(t, m.bytes(), m.index).bytes(), m.bytes()) {
 		t.Error("a snapshot changes the state")
 	}

@@ -84,7 +84,6 @@ func (n *Node) open() (err error) {
 	if n.id, n.note.saved, err = loadOrCreateNodeID(n.cfg.Dir, n.cfg.Rand); err != nil {
 		return err
 	}
-	n.NoteLevel(n.note.saved)
 	n.fsm.raised = n.saveLevelNote
 	cluster, err := readClusterID(n.cfg.Dir)
 	if err != nil {

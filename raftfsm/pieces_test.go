@@ -86,7 +86,7 @@ func TestLargeEntryWithManyScopes(t *testing.T) {
 		n := others[0]
 		_, err := n.ProposeAs(t.Context(), ada(), PolicyReplace{Rules: rules})
 		must(t, err)
-		if v := n.View(); v.Policies.Len() != len(rules) || v.UsedLevel() != scopesLevel || len(historyLines(v)) != len(rules) {
+		if v := n.View(); v.Policies.Len() != len(rules) || v.UsedLevel() != MinLevel || len(historyLines(v)) != len(rules) {
 			t.Errorf("%d policies at level %d, after %d edits", v.Policies.Len(), v.UsedLevel(), len(historyLines(v)))
 		}
 	})

@@ -8,7 +8,6 @@ import (
 	"io"
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -35,7 +34,7 @@ func TestGoldenRecords(t *testing.T) {
 	if got := slices.Collect(records.From("")); !reflect.DeepEqual(got, want) || v.Policies.Get("pro").BucketName() != "month" {
 		t.Errorf("the records are %+v", got)
 	}
-	if name, _ := records.Owner(policy.KeyHash{2}); name != "acme" || v.UsedLevel() != CallerLevel {
+	if name, _ := records.Owner(policy.KeyHash{2}); name != "acme" || v.UsedLevel() != callerLevel {
 		t.Errorf("the key belongs to %q, at level %d", name, v.UsedLevel())
 	}
 	if got := records.Grants("acme"); len(got) != 1 || got[0] != golden(t)["grant-set-1"].(GrantSet).Grant {
@@ -108,39 +107,6 @@ func TestChangeDuringFetch(t *testing.T) {
 	sent := syncFollower(t, m, gateway)
 	if sent > 100 || !bytes.Equal(stateBytes(t, gateway.View()), stateBytes(t, m.View())) {
 		t.Errorf("the change took %d bytes, or the states differ", sent)
-	}
-}
-
-func TestOldGatewayWithRecords(t *testing.T) {
-	m, gateway := newMachine(t), NewFollower(nodeID(9))
-	grant := golden(t)["grant-set-1"].(GrantSet)
-	for _, step := range []struct {
-		c       Command
-		refused string
-	}{
-		{recordsOf(policy.RecordChange{Name: "a"}), "client records"},
-		{grant, "client records"},
-		{recordsOf(policy.RecordChange{Name: "a", Delete: true}), "grants"},
-		{grantsExpire{grant.Grant.End - 1}, "grants"},
-		{grantsExpire{grant.Grant.End}, ""},
-	} {
-		m.must(step.c)
-		_, err := m.sendUpdates(bufio.NewWriter(io.Discard), gateway.View().Index, DomainLevel)
-		if (err == nil) != (step.refused == "") || err != nil && !strings.HasSuffix(err.Error(), step.refused) {
-			t.Errorf("after %T: %v", step.c, err)
-		}
-	}
-	syncAtLevel(t, m, gateway, DomainLevel)
-	if v := gateway.View(); v.Index != m.index || v.Policies.Records() != nil {
-		t.Errorf("the old gateway is at %d, and has got records: %t", v.Index, v.Policies.Records() != nil)
-	}
-	// It knows no message for voters, so it gets the full state.
-	m.index++
-	m.StoreConfiguration(m.index, raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(nodeID(1))}}})
-	var sent bytes.Buffer
-	w := bufio.NewWriter(&sent)
-	if _, err := m.sendUpdates(w, gateway.View().Index, DomainLevel); err != nil || w.Flush() != nil || sent.Bytes()[0] != msgState {
-		t.Errorf("a change of voters was sent as %q: %v", sent.Bytes(), err)
 	}
 }
 

@@ -29,7 +29,7 @@ func TestNodeExpire(t *testing.T) {
 	refused(1, "is a voter")
 
 	m.must(NodeExpire{nodeID(2)})
-	if _, removed := m.View().Removed(nodeID(2)); removed || m.View().Size() != 1 || m.View().UsedLevel() != DomainLevel {
+	if _, removed := m.View().Removed(nodeID(2)); removed || m.View().Size() != 1 || m.View().UsedLevel() != domainLevel {
 		t.Errorf("tombstone: %t, view: %+v", removed, m.View())
 	}
 	register(2, "n2")

@@ -25,7 +25,7 @@ func newSlotsMachine(t *testing.T, n int) *machine {
 
 func (m *machine) register(i int) {
 	m.tb.Helper()
-	m.must(Register{Member{ID: nodeID(i), Name: fmt.Sprintf("n%d", i), Nonce: uint64(i), Count: 1, Level: Level, Lease: 1e9}})
+	m.must(Register{Member{ID: nodeID(i), Name: fmt.Sprintf("n%d", i), Nonce: uint64(i), Count: 1, Level: firstLevel, Lease: 1e9}})
 }
 
 func (m *machine) epoch(i int) uint64 {

@@ -36,10 +36,10 @@ func (c SetSlow) apply(s *state, index uint64) Result {
 	return Result{Version: index}
 }
 
-// saveSlow writes one section for each member that is or was slow. The state for an older gateway has none.
+// saveSlow writes one section for each member that is or was slow.
 func (s *state) saveSlow(write func([]byte)) {
 	for _, id := range slices.Sorted(maps.Keys(s.members)) {
-		if m := s.members[id]; m.TimesSlow > 0 && s.level >= slowLevel {
+		if m := s.members[id]; m.TimesSlow > 0 {
 			write(appendNumber(SetSlow{id, m.Slow}.append(nil), m.TimesSlow))
 		}
 	}

@@ -44,14 +44,3 @@ func TestSlowEndsWithTheProcess(t *testing.T) {
 		t.Errorf("after a restart: %+v", n1)
 	}
 }
-
-func TestOldGatewayGetsNoSlowMember(t *testing.T) {
-	m, f := newSlowMachine(t), NewFollower(nodeID(9))
-	syncAtLevel(t, m, f, prefetchLevel)
-	first := f.View()
-	m.must(SetSlow{nodeID(1), false})
-	syncAtLevel(t, m, f, prefetchLevel)
-	if n1, _ := first.Named("n1"); n1.Slow || f.View().Index != m.index || !f.View().SameSlots(first) {
-		t.Errorf("the gateway has %+v", f.View())
-	}
-}

@@ -98,7 +98,7 @@ func (b *Bus) removeHandshake(raw net.Conn) {
 	}
 }
 
-// reportRefused passes a failed incoming connection to Events.Refused, with the Reason for err.
+// reportRefused passes a failed connection to Events.Refused, with the Reason for err.
 func (b *Bus) reportRefused(raw net.Conn, err error) {
 	if b.cfg.Events.Refused == nil || b.closed() {
 		return
@@ -192,6 +192,17 @@ func (b *Bus) checkHello(g *greeting, role Role, own *Identity) error {
 		return &RefusedError{Reason: ReasonNode, Detail: "this is node " + own.Node + ", not " + g.wanted}
 	case served && b.lane(lane) == nil:
 		return &RefusedError{Reason: ReasonUnserved, Detail: "lane " + lane.String() + " is not served yet"}
+	}
+	return b.checkRelease(g.hello.Identity)
+}
+
+// checkRelease returns a *RefusedError if Config.TooOld refuses the peer.
+func (b *Bus) checkRelease(peer Identity) error {
+	if b.cfg.TooOld == nil {
+		return nil
+	}
+	if reason := b.cfg.TooOld(peer); reason != "" {
+		return &RefusedError{Reason: ReasonVersion, Detail: reason}
 	}
 	return nil
 }

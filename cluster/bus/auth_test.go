@@ -11,7 +11,7 @@ import (
 
 func fromSecret(tb testing.TB, cluster string) *Credentials {
 	tb.Helper()
-	c, err := FromSecrets([]byte(cluster), nil)
+	c, err := FromSecretLists([]string{cluster}, nil)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestUntrustedPeers(t *testing.T) {
 	tls12 := func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }
 	for name, forged := range map[string]*Credentials{
 		"another secret":                forge(fromSecret(t, "another cluster's secret"), nil),
-		"the gateway secret":            forge(fromSecret(t, string(gatewaySecret)), nil),
+		"the gateway secret":            forge(fromSecret(t, gatewaySecret), nil),
 		"a gateway as member":           forge(fromGatewaySecret(t), proto(protoMember)),
 		"a member as gateway":           forge(fromSecrets(t), proto(protoGateway)),
 		"a member without ALPN":         forge(fromSecrets(t), proto()),
@@ -91,7 +91,7 @@ func TestGateway(t *testing.T) {
 // accept connections either.
 func TestGatewaySecrets(t *testing.T) {
 	reason := make(chan error, 1)
-	a := startNode(t, withCredentials(fromSecret(t, string(clusterSecret))), func(c *Config) {
+	a := startNode(t, withCredentials(fromSecret(t, clusterSecret)), func(c *Config) {
 		c.Events.Refused = func(_ string, _ Reason, err error) { reason <- err }
 	})
 	g := newDialer(t, withCredentials(fromGatewaySecret(t)))
@@ -101,7 +101,7 @@ func TestGatewaySecrets(t *testing.T) {
 	if err := next(t, reason); !errors.Is(err, ErrNoGateways) {
 		t.Errorf("no gateways: the member reports %v", err)
 	}
-	foreign, err := FromGatewaySecret([]byte("the secret of other gateways"))
+	foreign, err := FromSecretLists(nil, []string{"the secret of other gateways"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,13 +119,13 @@ func TestGatewaySecrets(t *testing.T) {
 }
 
 func TestSecrets(t *testing.T) {
-	short, long := []byte("fifteen bytes.."), []byte("sixteen bytes...")
+	short, long := []string{"fifteen bytes.."}, []string{"sixteen bytes..."}
 	for name, make := range map[string]func() (*Credentials, error){
-		"no cluster secret":   func() (*Credentials, error) { return FromSecrets(nil, long) },
-		"short":               func() (*Credentials, error) { return FromSecrets(short, nil) },
-		"short for gateways":  func() (*Credentials, error) { return FromSecrets(long, short) },
-		"the same for both":   func() (*Credentials, error) { return FromSecrets(long, long) },
-		"short, of a gateway": func() (*Credentials, error) { return FromGatewaySecret(short) },
+		"no cluster secret":   func() (*Credentials, error) { return FromSecretLists([]string{""}, long) },
+		"short":               func() (*Credentials, error) { return FromSecretLists(short, nil) },
+		"short for gateways":  func() (*Credentials, error) { return FromSecretLists(long, short) },
+		"the same for both":   func() (*Credentials, error) { return FromSecretLists(long, long) },
+		"short, of a gateway": func() (*Credentials, error) { return FromSecretLists(nil, short) },
 	} {
 		if _, err := make(); err == nil {
 			t.Errorf("%s: accepted", name)

@@ -34,9 +34,10 @@ type Config struct {
 	Credentials func() *Credentials
 	// Dial opens a network connection to addr, which is the Addr of a Target.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
-	// Adopt, if not nil, moves the connections of LaneDecide to an event loop. Its type is internal and may
-	// change.
+	// Adopt, if not nil, moves the connections of LaneDecide to an event loop.
 	Adopt polled.Adopt
+	// TooOld, if not nil, returns why this node refuses the release of a peer, whichever of them has dialed, or "".
+	TooOld func(peer Identity) (reason string)
 	// Now returns the system time. It is used for socket deadlines.
 	Now      func() time.Time
 	Announce string // address at which peers reach this node; returned by Listener.Addr
@@ -89,7 +90,7 @@ func (c *Config) Validate() error {
 type Events struct {
 	Opened  func(peer Hello, addr string) // a connection was accepted or dialed
 	Closed  func(peer Hello, addr string)
-	Refused func(addr string, why Reason, err error) // an incoming connection was refused
+	Refused func(addr string, why Reason, err error) // an incoming connection was refused, or a dialed node is too old
 	Accept  func(err error)                          // an accept failed and will be retried
 }
 

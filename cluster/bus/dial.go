@@ -104,6 +104,10 @@ func (b *Bus) clientHandshake(raw net.Conn, to Target, lane Lane) (*Conn, error)
 	if err := checkHelloReply(g, to, lane, &own); err != nil {
 		return nil, err
 	}
+	if err := b.checkRelease(g.hello.Identity); err != nil {
+		b.reportRefused(raw, err) // the peer has accepted the connection, so it logs nothing
+		return nil, err
+	}
 	g.hello.Role = RoleMember // the TLS check accepts only members as listeners
 	c := &Conn{Conn: tlsConn, bus: b, raw: raw, under: limited, peer: g.hello, dialed: true, dialedAddr: to.Addr}
 	if err := c.noteProof(credentials, tlsConn.ConnectionState()); err != nil {

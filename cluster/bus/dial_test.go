@@ -54,7 +54,7 @@ func exchange(t *testing.T, from, to net.Conn) {
 }
 
 func TestOtherSecret(t *testing.T) {
-	stranger, err := FromSecrets([]byte("another cluster's secret"), nil)
+	stranger, err := FromSecretLists([]string{"another cluster's secret"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

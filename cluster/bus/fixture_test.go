@@ -19,9 +19,9 @@ var loops = flag.Bool("loops", false, "serve LaneDecide on event loops")
 // testTimeout limits every wait in a test. Only a failing test reaches it.
 const testTimeout = 10 * time.Second
 
-var (
-	clusterSecret = []byte("the secret of the cluster")
-	gatewaySecret = []byte("the secret of the gateways")
+const (
+	clusterSecret = "the secret of the cluster"
+	gatewaySecret = "the secret of the gateways"
 )
 
 func identity(node string) Identity {
@@ -30,7 +30,7 @@ func identity(node string) Identity {
 
 func fromSecrets(tb testing.TB) *Credentials {
 	tb.Helper()
-	c, err := FromSecrets(clusterSecret, gatewaySecret)
+	c, err := FromSecretLists([]string{clusterSecret}, []string{gatewaySecret})
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func fromSecrets(tb testing.TB) *Credentials {
 
 func fromGatewaySecret(tb testing.TB) *Credentials {
 	tb.Helper()
-	c, err := FromGatewaySecret(gatewaySecret)
+	c, err := FromSecretLists(nil, []string{gatewaySecret})
 	if err != nil {
 		tb.Fatal(err)
 	}

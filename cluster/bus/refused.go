@@ -13,7 +13,7 @@ type Reason byte
 // Reasons for refusing a connection.
 const (
 	ReasonGreeting Reason = 1 // the greeting is malformed
-	ReasonVersion  Reason = 2 // the greeting's version is unknown
+	ReasonVersion  Reason = 2 // the greeting's version is unknown, or the peer's release is too old
 	ReasonCluster  Reason = 3 // the peer belongs to another cluster
 	ReasonLane     Reason = 4 // the requested lane does not exist
 	ReasonRole     Reason = 5 // the peer's role may not open the lane

@@ -18,7 +18,7 @@ const wireVersion = 1
 // MaxList is the maximum length of a list of nodes in a message. It equals the maximum cluster size.
 const MaxList = 1024
 
-// maxSlots is the maximum number of slots in a Copy. Releases before 0.6.0 read at most MaxList.
+// maxSlots is the maximum number of slots in a Copy.
 const maxSlots = math.MaxUint16 + 1
 
 // Encode appends m to b: the kind, the version, and then the fields in order. Integers are unsigned

@@ -3,7 +3,6 @@ package fitness
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/report/activity"
 )
@@ -12,7 +11,7 @@ import (
 // verdict that explains most wins, and names all that wait for the member.
 func Collect(all []activity.Health) (verdicts []activity.Verdict) {
 	for i := range all {
-		for _, v := range verdictsOf(&all[i]) {
+		for _, v := range all[i].Verdicts {
 			at := slices.IndexFunc(verdicts, func(known activity.Verdict) bool { return sameAilment(&known, &v) })
 			if at < 0 {
 				verdicts = append(verdicts, v)
@@ -48,22 +47,4 @@ func sameAilment(a, b *activity.Verdict) bool {
 	bothLate := lateRank(a.Cause) > 0 && lateRank(b.Cause) > 0
 	sameKind := a.Cause == b.Cause || bothLate
 	return a.Node == b.Node && sameKind
-}
-
-// verdictsOf returns a node's verdicts. A node before 0.7.0 sends only facts, which Judge gets here. Its late members
-// are notes, and newer members have better verdicts on them.
-func verdictsOf(h *activity.Health) []activity.Verdict {
-	if h.Judged {
-		return h.Verdicts
-	}
-	c := &Cluster{ID: h.Node, Name: h.Node, Multiplier: 1, Difference: h.Difference}
-	c.Reports = map[string]*Report{c.ID: {Late: h.Slowness.Late}}
-	c.WaitForDate = h.WrongDates
-	for _, name := range h.Slowness.Late {
-		c.Members = append(c.Members, Member{ID: name, Name: name, Up: true, Alive: true})
-	}
-	if name := h.Slowness.Drained; name != "" {
-		c.Members = append(c.Members, Member{ID: name, Name: name, Slow: true})
-	}
-	return Judge(c, &Judgment{}, time.Time{}).Verdicts
 }

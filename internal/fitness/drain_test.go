@@ -11,15 +11,14 @@ import (
 func TestDrainObstacles(t *testing.T) {
 	const setting = "b has --auto-drain=false"
 	for want, change := range map[string]change{
-		"":                              func(*Cluster) {},
-		setting:                         func(c *Cluster) { c.Reports["b"].AutoDrain = false },
-		"a lacks the memory":            func(c *Cluster) { c.Reports["a"].Memory++ },
-		"b lacks the memory":            func(c *Cluster) { c.Reports["b"].Memory++; c.Reports["a"].AutoDrain = false },
-		"b answers late too":            func(c *Cluster) { c.Reports["a"].Silent = []string{"b"} },
-		"b has a slow disk":             func(c *Cluster) { c.Reports["b"].Syncs.Usual = time.Second },
-		"x does not report its load":    func(c *Cluster) { delete(c.Reports, "x") },
-		"a is drained already":          func(c *Cluster) { c.Members[0].Slow = true },
-		"a runs a release before 0.6.0": func(c *Cluster) { c.Members[0].Old = true },
+		"":                           func(*Cluster) {},
+		setting:                      func(c *Cluster) { c.Reports["b"].AutoDrain = false },
+		"a lacks the memory":         func(c *Cluster) { c.Reports["a"].Memory++ },
+		"b lacks the memory":         func(c *Cluster) { c.Reports["b"].Memory++; c.Reports["a"].AutoDrain = false },
+		"b answers late too":         func(c *Cluster) { c.Reports["a"].Silent = []string{"b"} },
+		"b has a slow disk":          func(c *Cluster) { c.Reports["b"].Syncs.Usual = time.Second },
+		"x does not report its load": func(c *Cluster) { delete(c.Reports, "x") },
+		"a is drained already":       func(c *Cluster) { c.Members[0].Slow = true },
 
 		"fewer than two other members accept slots": func(c *Cluster) { c.Members[1].Takes = false },
 	} {
@@ -28,8 +27,8 @@ func TestDrainObstacles(t *testing.T) {
 		change(c)
 		j := judgeFor(c, &Judgment{}, 0, drainAfter)
 		v := j.Verdicts[len(j.Verdicts)-1]
-		if j.Suspect != "x" || j.Obstacle != want || !strings.Contains(v.Advice, want) || v.Do.Has(activity.Drain) != (want == "") {
-			t.Errorf("%q is slow with the obstacle %q, want %q: %+v", j.Suspect, j.Obstacle, want, v)
+		if v.Node != "x" || !strings.Contains(v.Advice, want) || v.Do.Has(activity.Drain) != (want == "") {
+			t.Errorf("want the obstacle %q to the drain of x: %+v", want, v)
 		}
 		if advised := strings.Contains(v.Advice, "cluster drain x"); advised != (want == setting) {
 			t.Errorf("with the obstacle %q, the advice is: %s", want, v.Advice)

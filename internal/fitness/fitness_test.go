@@ -203,12 +203,13 @@ func TestCollect(t *testing.T) {
 	c := sound("a")
 	slowX(c)
 	c.Difference.From = []string{"b"}
-	member := activity.Health{Node: "a", Judged: true, Verdicts: Judge(c, &Judgment{}, time.Time{}).Verdicts}
-	oldGateway := activity.Health{
-		Node: "edge", Slowness: activity.Slowness{Late: []string{"x"}}, WrongDates: []activity.WrongDate{{Node: "edge", Peers: time.Hour}},
-	}
-	disputing := activity.Health{Node: "b", Judged: true, Verdicts: []activity.Verdict{{Node: "b", Cause: activity.DisputedState}}}
-	all := Collect([]activity.Health{oldGateway, member, disputing})
+	member := activity.Health{Node: "a", Verdicts: Judge(c, &Judgment{}, time.Time{}).Verdicts}
+	gateway := activity.Health{Node: "edge", Verdicts: []activity.Verdict{
+		{Node: "x", Cause: activity.LateRequests, Note: true, Waiting: []string{"edge"}},
+		{Node: "edge", Cause: activity.DateDiffers},
+	}}
+	disputing := activity.Health{Node: "b", Verdicts: []activity.Verdict{{Node: "b", Cause: activity.DisputedState}}}
+	all := Collect([]activity.Health{gateway, member, disputing})
 	if got, want := summary(all), "edge wrong_date; a disputed_state; x slow_node"; got != want {
 		t.Fatalf("got %q, want %q", got, want)
 	}

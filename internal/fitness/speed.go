@@ -23,7 +23,6 @@ func (j *Judgment) judgeSpeed(c *Cluster, now time.Time) {
 	if suspect.ID != "" {
 		plan = c.planDrain(suspect)
 	}
-	j.Suspect, j.Obstacle = suspect.Name, plan.obstacle
 	plan.due = j.slow.observe(suspect, suspect.ID != "" && plan.obstacle == "", now) >= c.scaled(drainAfter)
 
 	drained := c.drained()

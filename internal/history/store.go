@@ -16,6 +16,5 @@ type Store interface {
 // View is the history with the state that resulted from it.
 type View struct {
 	State
-	Log    Log
-	Paused error // why changes are not recorded; nil if they are
+	Log Log
 }

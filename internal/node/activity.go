@@ -80,7 +80,6 @@ func (n *Node) health() activity.Health {
 	h.Settings, h.Openness = n.cfg.Shared(), opennessOf(n.users.Current())
 	h.Secrets = append(n.cfg.Cluster.Secrets(), n.passwordHealth(h.Now)...)
 	h.GivenUpPast = n.stats.givenUp.past.Load()
-	h.WrongDates = n.wrongDates()
 	h.Certificates = certificatesOf(n.cfg)
 	h.Recent.TimedOut = n.timedOutRequests()
 	h.AllPolicies = n.engine.CountsAllPolicies()

@@ -79,11 +79,18 @@ func TestPoliciesOnFullDisk(t *testing.T) {
 	n.SecretFile = ""
 	fill, free := onSmallDisk(t, n)
 	n.Start(t).ExpectReady(t)
+	n.Stop(t)
+	// The node-id file of an earlier release may name no feature level, and must grow on the full disk.
+	nodeID := filepath.Join(n.Dir, "node-id")
+	if err := os.Truncate(nodeID, 41); err != nil {
+		t.Fatal(err)
+	}
 	fill()
+	n.Start(t).ExpectReady(t)
 	c := harness.Dial(t, n.Addr, nil)
 	c.Expect(t, "RL.ALLOW k 10 1h ID a", "[:1 ")
 	c.Expect(t, "RL.POLICY.SET block LIMIT 0 WINDOW 1s CLIENT bad EXPIRES 1h", ":")
-	if text, err := os.ReadFile(filepath.Join(n.Dir, "node-id")); !strings.Contains(string(text), "feature level 7") {
+	if text, err := os.ReadFile(nodeID); !strings.Contains(string(text), "feature level") {
 		t.Errorf("node-id has %q, %v", text, err)
 	}
 	made := map[string]int{}

@@ -28,7 +28,7 @@ type RuleRate struct {
 // Report is the recent traffic of one or more nodes. Its lists start with the highest counts.
 type Report struct {
 	Nodes   []string // the members and gateways whose traffic is included
-	Missing []string // the members and gateways that did not report in time, or are too old to report
+	Missing []string // the members and gateways that did not report in time
 	Health  []Health // of those Nodes that send it, members first
 
 	Allowed, Denied float64 // all decisions per second

@@ -15,7 +15,7 @@ const (
 	settleTime  = 2 * time.Second // until the reports of gateways cover the end of a step
 )
 
-// Health is what one member or gateway reports about itself. Release 0.2.0 neither sends nor relays it.
+// Health is what one member or gateway reports about itself.
 type Health struct {
 	Node, Version  string
 	StartedAt, Now int64 // Unix nanoseconds by the node's clock
@@ -30,26 +30,21 @@ type Health struct {
 	Recent          Counters // of about the last minute
 	Allowed, Denied []uint32 // decisions in each step, oldest first; the last step includes Now
 
-	Refusals []Refusal // the most important first; release 0.3.0 neither sends nor relays them
-	Mistakes []Mistake // those that last; release 0.4.0 neither sends nor relays them
+	Refusals []Refusal // the most important first
+	Mistakes []Mistake // those that last
 
-	// Release 0.5.0 neither sends nor relays these.
 	Settings    map[string]string // the values of the flags that should agree with those of other nodes
 	Openness    Openness
 	Secrets     []Secret
-	Slowness    Slowness
-	WrongDates  []WrongDate
 	Separate    []string // where the node meets other clusters
 	GivenUpPast uint64   // the part of Risks.GivenUp that has been a finding for long enough
 
-	// Release 0.6.0 neither sends nor relays these.
 	TwoLimits    *TwoLimits  // nil if no key has had two
 	Policies     []PolicyUse // the busiest first
 	AllPolicies  bool        // a policy that Policies lacks has not applied on this node
-	Difference   Difference
 	Certificates []Certificate
 	Verdicts     []Verdict // on any node
-	Judged       bool      // Verdicts is set, so it replaces Slowness, WrongDates and Difference
+	Judged       bool      // always true; without it, a node of release 0.7.0 ignores Verdicts
 }
 
 // Certificate is a TLS certificate that a node presents.
@@ -69,9 +64,9 @@ type Counters struct {
 	Allowed, Denied, Fallbacks uint64
 	NoRoom, Evicted, Damaged   uint64
 	Panics, Refused, NoAccepts uint64
-	EvictedCustomers           uint64 // release 0.4.0 neither sends nor relays it
-	Abandoned                  uint64 // by their callers; release 0.5.0 neither sends nor relays it
-	TimedOut                   uint64 // the part of Abandoned that is due to timeouts; release 0.6.0 neither sends nor relays it
+	EvictedCustomers           uint64
+	Abandoned                  uint64 // by their callers
+	TimedOut                   uint64 // the part of Abandoned that is due to timeouts
 }
 
 func (c Counters) since(old Counters) Counters {

@@ -26,7 +26,7 @@ type Caller struct {
 	Host     string // the address without its port
 	Entrance string // such as "over RESP"
 	Why      string // holds no text of the caller's
-	Cure     string // "" for a login or a right; release 0.5.0 neither sends nor relays it
+	Cure     string // "" for a login or a right
 }
 
 // OnAdminAddr is the Entrance of the admin server, whose callers ask for no decisions.
@@ -37,7 +37,7 @@ type Refusal struct {
 	Caller
 	Count uint64
 	Last  int64 // Unix nanoseconds by the node's clock
-	Brief bool  // they do not last, as with a mistyped password; release 0.6.0 neither sends nor relays it
+	Brief bool  // they do not last, as with a mistyped password
 }
 
 // Refusals remembers the callers that a node has refused lately. The zero value is ready, and safe for

@@ -74,13 +74,10 @@ func sizeOfNames(names []string) (size int) {
 // fitHealth returns as many nodes as fit into size bytes. Their refusals share the bytes that are left.
 func fitHealth(all []Health, size int) []Health {
 	sizeOf := func(h Health) int {
-		size := len(h.Node) + len(h.Version) + len(h.NotReady) + len(h.Stuck) + len(h.Disk) + h.Slowness.size() + healthOverhead
-		size += sizeOfNames(h.Separate) + sizeOfNames(h.Difference.From)
+		size := len(h.Node) + len(h.Version) + len(h.NotReady) + len(h.Stuck) + len(h.Disk) + healthOverhead
+		size += sizeOfNames(h.Separate)
 		for _, v := range h.Verdicts {
 			size += v.size()
-		}
-		for _, w := range h.WrongDates {
-			size += len(w.Node) + dateOverhead
 		}
 		for _, c := range h.Certificates {
 			size += len(c.Flag) + dateOverhead
