@@ -107,7 +107,11 @@ func (g *Gateway) Close() {
 func (g *Gateway) run() {
 	for g.ctx.Err() == nil {
 		for _, addr := range g.busAddrs() {
-			err := g.subscribe(addr)
+			err := g.subscribe(addr, g.follower.View().Index)
+			if errors.Is(err, errDamagedCopy) {
+				g.cfg.Log.Warn("loading the cluster state again", "bus-addr", addr, "err", err)
+				err = g.subscribe(addr, 0)
+			}
 			g.source.Store(nil)
 			if g.ctx.Err() != nil {
 				return
@@ -146,9 +150,11 @@ func (g *Gateway) busAddrs() []string {
 	return all
 }
 
-// subscribe receives the Raft log from the member at addr until the connection fails. It always
-// returns an error.
-func (g *Gateway) subscribe(addr string) error {
+var errDamagedCopy = errors.New("this gateway's copy of the cluster state differs from that of most members")
+
+// subscribe receives the Raft log after index from the member at addr, until the connection fails. After index 0,
+// it receives the full state first. It always returns an error.
+func (g *Gateway) subscribe(addr string, index uint64) error {
 	ctx, cancel := context.WithTimeout(g.ctx, g.scaled(statusTimeout))
 	c, err := g.bus.Dial(ctx, bus.Target{Addr: addr}, bus.LaneSubscribe)
 	cancel()
@@ -157,7 +163,7 @@ func (g *Gateway) subscribe(addr string) error {
 	}
 	defer func() { _ = c.Close() }()
 	conn := timeoutConn{Conn: c, now: g.cfg.Now, timeout: g.scaled(aliveFor)}
-	if _, err := conn.Write(binary.BigEndian.AppendUint64(nil, g.follower.View().Index)); err != nil {
+	if _, err := conn.Write(binary.BigEndian.AppendUint64(nil, index)); err != nil {
 		return err
 	}
 	name := c.Peer().Name
@@ -173,6 +179,9 @@ func (g *Gateway) subscribe(addr string) error {
 		var update gatewayUpdate
 		if err := json.Unmarshal(text, &update); err != nil {
 			return fmt.Errorf("cannot decode the member's update: %w", err)
+		}
+		if update.State != nil && g.follower.View().GatewayHash() != update.State.Hash {
+			return errDamagedCopy
 		}
 		g.checkDate(update.Date)
 		g.update.Store(&update)

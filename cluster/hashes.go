@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/report/activity"
 )
@@ -15,7 +16,7 @@ const (
 	keptHashes = 6
 )
 
-// stateHash is the result of raftfsm.Node.SampleHash.
+// stateHash is the result of raftfsm.Node.SampleHash, or for a gateway that of raftfsm.View.GatewayHash.
 type stateHash struct {
 	Index uint64 `json:"index"`
 	Hash  uint64 `json:"hash"`
@@ -26,6 +27,7 @@ type hashWatch struct {
 	n          *Node
 	own        atomic.Pointer[[]stateHash]         // the latest ones, oldest first; never nil
 	difference atomic.Pointer[activity.Difference] // never nil; it no longer changes once it is Outvoted
+	confirmed  atomic.Bool                         // a majority had one of the latest hashes at the last check
 }
 
 func newHashWatch(n *Node) *hashWatch {
@@ -74,12 +76,22 @@ func (w *hashWatch) compareHashes(statuses []peerStatus) activity.Difference {
 	}
 	c.hashes[n.ID()] = w.ownHashes()
 	ids, outvoted := c.judge(n.ID())
+	w.confirmed.Store(!outvoted && c.confirms(n.ID()))
 	d := activity.Difference{Outvoted: outvoted}
 	for _, id := range ids {
 		d.From = append(d.From, n.nameOf(id))
 	}
 	slices.Sort(d.From)
 	return d
+}
+
+// forGateway returns the hash that a gateway must have at index, or nil if this node cannot tell now.
+func (w *hashWatch) forGateway(gateway bus.Hello, index uint64) *stateHash {
+	view := w.n.raft.View()
+	if !w.confirmed.Load() || view.Index != index || uint64(gateway.Level) < view.UsedLevel() {
+		return nil
+	}
+	return &stateHash{index, view.GatewayHash()}
 }
 
 func (w *hashWatch) noteDifference(d activity.Difference) {
@@ -93,11 +105,10 @@ func (w *hashWatch) noteDifference(d activity.Difference) {
 }
 
 // comparison has the hashes of the members that have answered. A majority is more than half of all members, and also
-// more than half of the voters. The contents of the history and the copies of gateways are not compared.
+// more than half of the voters. The contents of the history are not compared.
 //
-// A damaged member refuses changes and passes the leadership on, and counts as a failed voter. It still answers the callers
-// that ignore /readyz, with its own policies. After a restart, it may serve slots, even those of another owner, until
-// it has compared its first hashes.
+// A damaged member refuses changes, callers and gateways, passes the leadership on, and counts as a failed voter. After a
+// restart, it may answer callers and serve slots, even those of another owner, until it has compared its first hashes.
 type comparison struct {
 	members int
 	voters  []string               // IDs
@@ -107,12 +118,11 @@ type comparison struct {
 // judge returns the IDs of the members that contradict self, and whether they are a majority. It returns none if
 // self agrees with a majority, because the others then find out for themselves.
 func (c comparison) judge(self string) (others []string, outvoted bool) {
-	confirmed, differing := false, map[string]bool{}
+	differing := map[string]bool{}
 	for _, own := range c.hashes[self] {
 		for hash, ids := range c.at(own.Index) {
 			switch {
 			case hash == own.Hash:
-				confirmed = confirmed || c.isMajority(ids)
 			case c.isMajority(ids):
 				return ids, true
 			default:
@@ -122,10 +132,15 @@ func (c comparison) judge(self string) (others []string, outvoted bool) {
 			}
 		}
 	}
-	if confirmed {
+	if c.confirms(self) {
 		return nil, false
 	}
 	return slices.Collect(maps.Keys(differing)), false
+}
+
+// confirms reports whether a majority has one of the hashes of self.
+func (c comparison) confirms(self string) bool {
+	return slices.ContainsFunc(c.hashes[self], func(own stateHash) bool { return c.isMajority(c.at(own.Index)[own.Hash]) })
 }
 
 // at returns the IDs of the members that have hashed an index, grouped by their hash.

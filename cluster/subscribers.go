@@ -46,6 +46,9 @@ type gatewayUpdate struct {
 	Sharers int    `json:"sharers"`
 	Leader  string `json:"leader"` // node ID of the Raft leader
 	Date    int64  `json:"date"`   // see majorityDate
+
+	// State comes once in a subscription that began with the gateway's own state, which a damaged member may have sent.
+	State *stateHash `json:"state,omitempty"`
 }
 
 func (s *subscribers) record(id string, now time.Time) {
@@ -130,6 +133,7 @@ func (s *subscribers) serveGateway(c *bus.Conn) error {
 	s.record(c.Peer().Node, n.now())
 	s.countSharers()
 	defer n.gatewayReports.subscribe(c.Peer())()
+	compared := index == 0
 	for {
 		err := n.Outdated()
 		if err != nil {
@@ -142,7 +146,12 @@ func (s *subscribers) serveGateway(c *bus.Conn) error {
 		if level := c.Peer().Level; level < raftfsm.BuildLevel {
 			s.old[level].Store(&seenGateway{c.Peer().Name, n.now()})
 		}
-		text, err := json.Marshal(gatewayUpdate{Sharers: n.Sharers(), Leader: n.raft.Leader(), Date: n.dates.majorityDate()})
+		update := gatewayUpdate{Sharers: n.Sharers(), Leader: n.raft.Leader(), Date: n.dates.majorityDate()}
+		if !compared {
+			update.State = n.hashes.forGateway(c.Peer(), index)
+			compared = update.State != nil
+		}
+		text, err := json.Marshal(update)
 		if err := errors.Join(err, raftfsm.TellNews(w, text), w.Flush()); err != nil {
 			return err
 		}

@@ -150,7 +150,13 @@ func TestJudge(t *testing.T) {
 			"a damaged state", "x",
 			[]change{func(c *Cluster) { c.Difference.Outvoted = true }},
 			0,
-			"x damaged_state HandOver Unready RefuseChanges Quit",
+			"x damaged_state HandOver Unready RefuseChanges RefuseCallers Quit",
+		},
+		{
+			"a damaged state that is behind for a moment", "x",
+			[]change{func(c *Cluster) { c.Difference.Outvoted = true }, newPolicy},
+			s,
+			"x damaged_state HandOver Unready RefuseChanges RefuseCallers Quit",
 		},
 
 		{"behind, with current policies", "x", []change{uncalledX}, time.Hour, ""},

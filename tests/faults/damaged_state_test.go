@@ -13,6 +13,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/raftfsm"
 	"github.com/rlserver/rlserver/tests/harness"
@@ -52,14 +53,18 @@ func damageLog(t *testing.T, n *harness.Node, replace func(raftfsm.Command) raft
 	}
 }
 
-// withRecord replaces the entry of RL.NODE.ADD with one that adds a record.
-func withRecord(name string) func(raftfsm.Command) raftfsm.Command {
+// insteadOfNodeAdd replaces the entry of RL.NODE.ADD.
+func insteadOfNodeAdd(wrong raftfsm.Command) func(raftfsm.Command) raftfsm.Command {
 	return func(c raftfsm.Command) raftfsm.Command {
 		if _, ok := c.(raftfsm.NodeAdd); ok {
-			return raftfsm.RecordsChange{Changes: []policy.RecordChange{{Name: name}}}
+			return wrong
 		}
 		return c
 	}
+}
+
+func withRecord(name string) func(raftfsm.Command) raftfsm.Command {
+	return insteadOfNodeAdd(raftfsm.RecordsChange{Changes: []policy.RecordChange{{Name: name}}})
 }
 
 func withoutSlots(c raftfsm.Command) raftfsm.Command {
@@ -117,6 +122,66 @@ func TestDamagedNodeLeavesUntilCured(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The damage has raised a limit of 2. One gateway stays with the damaged node until that knows of the damage. The
+// other one has left it before, and is cut off until the repair is over.
+func TestDamagedStateLimitsNobodyWrongly(t *testing.T) {
+	secret := []string{"--gateway-secret-file", servertest.WriteFile(t, "secret", strings.Repeat("g", 32))}
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil, secret...)
+		bad, good := s.Nodes[0], s.Nodes[1:]
+		bad.Do(t, "RL.POLICY.SET login LIMIT 2 WINDOW 1h")
+		bad.Do(t, "RL.NODE.ADD nobody")
+		bad.Kill(t)
+		raised, err := policy.ReadOne([]byte(`{"limit": 1000, "window": "1h"}`), "login", limit.Bounds{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		damageLog(t, bad, insteadOfNodeAdd(raftfsm.PolicySet{Rule: raised}))
+		bad.Start(t, "--http-addr", bad.IP+":0", "--grpc-addr", bad.IP+":0").ExpectReady(t)
+		var gateways []*harness.Node
+		for _, name := range []string{"stays", "left"} {
+			g := &harness.Node{Name: name, Dir: t.TempDir(), Host: servertest.Network(t).NewAddr(), Flags: secret}
+			g.Start(t, "--role", "gateway", "--join", bad.BusAddr).ExpectReady(t)
+			if got := g.Do(t, "RL.POLICY.GET login"); !strings.Contains(got, "1000") {
+				t.Fatalf("the gateway has not copied the damage: %s", got)
+			}
+			gateways = append(gateways, g)
+		}
+		gateways[1].Isolate(t, s.Nodes...)
+		expectLimit := func(via *harness.Node, client string) {
+			t.Helper()
+			c, allowed := harness.Dial(t, via.Addr, nil), 0
+			for range 12 {
+				if strings.HasPrefix(c.Do(t, "RL.CHECK "+client), "[:1 ") {
+					allowed++
+				}
+			}
+			if allowed != 2 {
+				t.Errorf("%s allows %d of 12 requests at a limit of 2", via.Name, allowed)
+			}
+		}
+
+		<-time.After(30 * time.Second)
+		for _, command := range []string{"RL.CHECK ann", "RL.ALLOW k 2 1h"} {
+			harness.Dial(t, bad.Addr, nil).Expect(t, command, "-LOADING this node"+damagedFinding)
+		}
+		for _, protocol := range harness.Protocols() {
+			bad.NewCaller(t, protocol, nil).Expect(t, http.StatusServiceUnavailable)
+		}
+		expectLimit(gateways[0], "bob")
+
+		bad.Stop(t)
+		runOn(t, good[0], "cluster remove "+bad.Name)
+		startEmpty(t, bad)
+		harness.WaitBalanced(t, s.Nodes)
+		servertest.Network(t).Heal()
+		<-time.After(20 * time.Second)
+		for _, n := range append(gateways, bad) {
+			expectLimit(n, "client-of-"+n.Name)
+		}
+	})
 }
 
 func TestDisputedStateKeepsServingUntilCured(t *testing.T) {
