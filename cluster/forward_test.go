@@ -212,7 +212,7 @@ func TestBreaker(t *testing.T) {
 // Each forwarded request gets exactly one result, whatever bytes the owner replies.
 func FuzzAnswer(f *testing.F) {
 	answer := append([]byte{decideAnswer, 2}, "ab"...)
-	answer = append(answer, decideRefused, 1, 'x', decideFailed, 0)
+	answer = append(answer, decideFailed, 2, 1, 'x', decideFailed, 0)
 	f.Add(answer)
 	f.Add([]byte{decideAnswer, 200, 1})
 	f.Add([]byte{9})

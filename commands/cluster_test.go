@@ -64,13 +64,13 @@ func (s namedServer) Describe() commands.ServerInfo {
 
 // newPairWithMap returns two nodes that report the map of a pairCluster. If redirect is not nil,
 // they reply MOVED for each other's keys.
-func newPairWithMap(t *testing.T, redirect func(slot uint16) string, more ...func(int, *commands.Config)) (*memcluster.Cluster, *pairCluster) {
+func newPairWithMap(t *testing.T, redirect func(slot uint16) string, more ...func(int, *memcluster.Config)) (*memcluster.Cluster, *pairCluster) {
 	t.Helper()
 	p := &pairCluster{fakeCluster: newFakeCluster()}
-	return memcluster.NewPair(t, policy.OnErrorLocal, append(more, func(i int, cfg *commands.Config) {
-		cfg.Cluster = p
-		cfg.Server = namedServer{&fakeServer{}, fmt.Sprintf("node-%d", i)}
-		cfg.Sharing.Redirect = redirect
+	return memcluster.NewPair(t, policy.OnErrorLocal, append(more, func(i int, cfg *memcluster.Config) {
+		cfg.Commands.Cluster = p
+		cfg.Commands.Server = namedServer{&fakeServer{}, fmt.Sprintf("node-%d", i)}
+		cfg.Commands.Redirect = redirect
 	})...), p
 }
 
@@ -153,7 +153,7 @@ func TestDegradedCluster(t *testing.T) {
 // CLUSTER GETKEYSINSLOT respects the user's categories and key patterns.
 func TestKeysOfSlot(t *testing.T) {
 	users := acl.OpenUsers(commands.ACLCommands())
-	pair, _ := newPairWithMap(t, nil, func(_ int, cfg *commands.Config) { cfg.Users = func() *acl.Users { return users } })
+	pair, _ := newPairWithMap(t, nil, func(_ int, cfg *memcluster.Config) { cfg.Commands.Users = func() *acl.Users { return users } })
 	connectAs := func(aclText string) {
 		var err error
 		if users, err = acl.Parse(commands.ACLCommands(), strings.NewReader(aclText)); err != nil {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/tests/memcluster"
 )
 
@@ -109,8 +109,8 @@ func TestCheckIsAllOrNothing(t *testing.T) {
 			t.Errorf("%d of %s passed, and its bucket is %s", n, client, memcluster.Show(t, out))
 		}
 	}
-	total := w.handler.PolicyTotals()
-	if want := (commands.PolicyCount{Decisions: 800, Denied: total.Denied}); !cmp.Equal(want, total) || total.Denied < 300 {
+	total := w.engine.PolicyTotals()
+	if want := (decide.PolicyCount{Decisions: 800, Denied: total.Denied}); !cmp.Equal(want, total) || total.Denied < 300 {
 		t.Errorf("counted %+v", total)
 	}
 }
@@ -124,18 +124,18 @@ func TestPolicyCountsAreBounded(t *testing.T) {
 	for i := range clients {
 		w.mustSet(t, set(i), fmt.Sprintf("RL.CHECK c%d", i))
 	}
-	if n := len(w.handler.PolicyCounts()); n > 10_000 || n < 9_000 {
+	if n := len(w.engine.PolicyCounts()); n > 10_000 || n < 9_000 {
 		t.Errorf("%d policies have counters", n)
 	}
-	if total := w.handler.PolicyTotals(); total.Decisions != clients || total.Denied != 0 {
+	if total := w.engine.PolicyTotals(); total.Decisions != clients || total.Denied != 0 {
 		t.Errorf("%+v", total)
 	}
 	for i := range clients - 1 {
 		w.mustSet(t, fmt.Sprintf("RL.POLICY.DEL p%d", i))
 	}
-	w.handler.PolicyCounts()
+	w.engine.PolicyCounts()
 	w.mustSet(t, fmt.Sprintf("RL.CHECK c%d", clients-1))
-	counts := w.handler.PolicyCounts()
+	counts := w.engine.PolicyCounts()
 	if len(counts) != 1 || counts[0].Name != fmt.Sprintf("p%d", clients-1) || counts[0].Denied != 1 {
 		t.Errorf("%+v", counts)
 	}
@@ -147,13 +147,13 @@ func TestCountsAfterTheyWereDropped(t *testing.T) {
 	w := newTestNode(t)
 	w.mustSet(t, "RL.POLICY.SET all LIMIT 9 WINDOW 1s", "RL.CHECK a")
 	view := w.policies.View()
-	w.policies.Replace(nil)
-	if counts := w.handler.PolicyCounts(); len(counts) != 0 {
+	w.policies.SetView(nil)
+	if counts := w.engine.PolicyCounts(); len(counts) != 0 {
 		t.Fatalf("%+v without policies", counts)
 	}
-	w.policies.Replace(view)
+	w.policies.SetView(view)
 	w.mustSet(t, "RL.CHECK a")
-	if counts := w.handler.PolicyCounts(); len(counts) != 1 || counts[0].Decisions != 1 {
+	if counts := w.engine.PolicyCounts(); len(counts) != 1 || counts[0].Decisions != 1 {
 		t.Errorf("%+v after one request", counts)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func (w *testNode) topBuckets() activity.Report {
-	return activity.Merge(w.handler.Engine().Top().Report(w.now))
+	return activity.Merge(w.engine.Top().Report(w.now))
 }
 
 // A policy that denies thousands of clients hides neither its own worst client nor that of a quiet
@@ -118,7 +118,7 @@ func TestTopWaitsWithoutLocks(t *testing.T) {
 	w := newTestNode(t)
 	cfg := w.config()
 	var finish func(activity.Report)
-	cfg.Activity = func(done func(activity.Report)) { finish = done }
+	cfg.Commands.Ops.Activity = func(done func(activity.Report)) { finish = done }
 	w.serve(t, cfg)
 	before, status := w.send([]byte("MULTI\r\nRL.ALLOW k 9 1h\r\nRL.TOP POLICY * WITHNODES\r\nEXISTS k\r\nEXEC\r\n"))
 	if status != resp.StatusWait {

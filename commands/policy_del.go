@@ -20,9 +20,6 @@ func policyDelCommand() Command {
 }
 
 func runPolicyDel(c *Call) error {
-	if _, err := c.d.engine.Policies(); err != nil {
-		return err
-	}
 	name, ifVersion, err := c.readDeletion()
 	if err != nil {
 		return err

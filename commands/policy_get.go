@@ -26,10 +26,7 @@ func policyGetCommand() Command {
 			"With BRIEF, a block or an exemption with a long list of addresses may show only the first ones.",
 		},
 		Run: func(c *Call) error {
-			view, err := c.d.engine.Policies()
-			if err != nil {
-				return err
-			}
+			view := c.d.engine.Policies()
 			r := c.reader()
 			rule := view.Active(string(r.take("name")), c.Now)
 			brief := r.more() && r.option("BRIEF") != ""

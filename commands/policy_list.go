@@ -18,10 +18,7 @@ func policyListCommand() Command {
 }
 
 func runPolicyList(c *Call) error {
-	view, err := c.d.engine.Policies()
-	if err != nil {
-		return err
-	}
+	view := c.d.engine.Policies()
 	p, err := c.readPage()
 	if err != nil {
 		return err

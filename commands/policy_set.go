@@ -72,13 +72,10 @@ func policySetHelp() []string {
 }
 
 func runPolicySet(c *Call) error {
-	if _, err := c.d.engine.Policies(); err != nil {
-		return err
-	}
 	var rule *policy.Rule
 	p, ifVersion, err := c.readPolicy()
 	if err == nil {
-		rule, err = policy.Compile(*p, c.d.cfg.Bounds)
+		rule, err = policy.Compile(*p, c.d.node.Bounds)
 	}
 	if err != nil {
 		return c.logRefusal(c.entry, err)

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state"
 	"github.com/rlserver/rlserver/tests/memcluster"
 )
 
@@ -20,52 +20,55 @@ func checkPipeline(clients ...string) (in string) {
 	return in
 }
 
-// watchedBuckets records which buckets of a store are asked and preloaded.
-type watchedBuckets struct {
-	commands.PolicyBuckets
-	seen map[string][]string
-}
+// preloads records the buckets of policies that a node preloads.
+type preloads struct{ buckets []string }
 
-func (b watchedBuckets) record(how string, asks []policy.Ask) {
+func (*preloads) Expect([][]byte) {}
+
+func (p *preloads) ExpectPolicies(asks []policy.Ask) {
 	for _, ask := range asks {
-		b.seen[how] = append(b.seen[how], fmt.Sprintf("%d %q", ask.Slot, ask.Key))
+		p.buckets = append(p.buckets, fmt.Sprintf("%d %q", ask.Slot, ask.Key))
 	}
 }
 
-func (b watchedBuckets) DecideAll(asks []policy.Ask, req limit.Request, now int64, out []limit.Decision) (bool, error) {
-	b.record("asked", asks)
-	return b.PolicyBuckets.DecideAll(asks, req, now, out)
-}
-
-func (b watchedBuckets) ExpectPolicies(asks []policy.Ask) {
-	b.record("expected", asks)
-	b.PolicyBuckets.ExpectPolicies(asks)
+// usedBuckets returns the buckets of policies that the node has charged, in the format of preloads.
+func (w *testNode) usedBuckets() (all []string) {
+	for slot := range uint16(state.Slots) {
+		for pos, more := uint64(0), true; more; {
+			pos, more, _ = w.store.ScanPolicies(slot, pos, nil, w.now, func(key []byte, _ limit.Spec) {
+				all = append(all, fmt.Sprintf("%d %q", slot, key))
+			})
+		}
+	}
+	return all
 }
 
 // A pipeline of RL.CHECK preloads the next clients' buckets, for the policies that matched the
 // session's last request and have one bucket per client.
 func TestPreloadChecks(t *testing.T) {
 	w := newTestNode(t)
-	cfg, seen := w.config(), map[string][]string{}
-	cfg.PolicyBuckets = watchedBuckets{cfg.PolicyBuckets, seen}
+	cfg, seen := w.config(), new(preloads)
+	cfg.Preloader = seen
 	w.serve(t, cfg)
 	w.mustSet(t, "RL.POLICY.SET client LIMIT 9 WINDOW 1s", "RL.POLICY.SET page LIMIT 9 WINDOW 1s PER client,endpoint SCOPE pages",
 		"RL.POLICY.SET all LIMIT 9 WINDOW 1s PER - SCOPE all")
 	w.send([]byte(checkPipeline("a")))
-	clear(seen)
+	seen.buckets = nil
 	w.send([]byte(checkPipeline("a", "b", "c")))
-	byClient := slices.DeleteFunc(seen["asked"], func(ask string) bool { return !strings.Contains(ask, "\\x06client\\x01\\x06client") })
-	if len(byClient) != 3 || !slices.Equal(seen["expected"], byClient) {
-		t.Errorf("expected %q, asked %q", seen["expected"], byClient)
+	byClient := slices.DeleteFunc(w.usedBuckets(), func(ask string) bool { return !strings.Contains(ask, "\\x06client\\x01\\x06client") })
+	slices.Sort(byClient)
+	slices.Sort(seen.buckets)
+	if len(byClient) != 3 || !slices.Equal(seen.buckets, byClient) {
+		t.Errorf("expected %q, asked %q", seen.buckets, byClient)
 	}
 }
 
-// watchedAndPlainNodes returns two nodes with the policies. seen gets the buckets that the first is asked for or expects.
-func watchedAndPlainNodes(t *testing.T, policies []string) (w, plain *testNode, seen map[string][]string) {
+// watchedAndPlainNodes returns two nodes with the policies. seen gets the buckets that the first preloads.
+func watchedAndPlainNodes(t *testing.T, policies []string) (w, plain *testNode, seen *preloads) {
 	t.Helper()
-	w, plain, seen = newTestNode(t), newTestNode(t), map[string][]string{}
+	w, plain, seen = newTestNode(t), newTestNode(t), new(preloads)
 	cfg := w.config()
-	cfg.PolicyBuckets = watchedBuckets{cfg.PolicyBuckets, seen}
+	cfg.Preloader = seen
 	w.serve(t, cfg)
 	w.mustSet(t, policies...)
 	plain.mustSet(t, policies...)
@@ -82,7 +85,7 @@ func TestPreloadForSeveralPolicies(t *testing.T) {
 	w, plain, seen := watchedAndPlainNodes(t, policies)
 	clients := []string{"a", "b", "10.0.0.1", "e", "c", "a", "d", "10.0.0.2", "b"}
 	for range 4 {
-		clear(seen)
+		seen.buckets = nil
 		want := ""
 		for _, client := range clients {
 			reply, _ := plain.send([]byte(checkPipeline(client)))
@@ -92,9 +95,13 @@ func TestPreloadForSeveralPolicies(t *testing.T) {
 			t.Fatalf("got %q, want %q", got, want)
 		}
 	}
-	for _, ask := range seen["asked"] {
-		if grouped := strings.Contains(ask, "net"); slices.Contains(seen["expected"], ask) == grouped {
-			t.Errorf("asked %s, expected %q", ask, seen["expected"])
+	asked := w.usedBuckets()
+	if len(asked) != 5 {
+		t.Errorf("asked %q, want the buckets of four clients and a network", asked)
+	}
+	for _, ask := range asked {
+		if grouped := strings.Contains(ask, "net"); slices.Contains(seen.buckets, ask) == grouped {
+			t.Errorf("asked %s, expected %q", ask, seen.buckets)
 		}
 	}
 }
@@ -109,7 +116,7 @@ func TestPreloadInLongPipelines(t *testing.T) {
 	policies := []string{"RL.POLICY.SET all LIMIT 3 WINDOW 1h", run, "RL.POLICY.SET rare LIMIT 4 WINDOW 1h CLIENT 40 CLIENT 41 CLIENT 42"}
 	w, plain, seen := watchedAndPlainNodes(t, policies)
 	for range 6 {
-		clear(seen)
+		seen.buckets = nil
 		pipeline, want := "", ""
 		for client := range 64 {
 			command := checkPipeline(fmt.Sprintf("%02d", client))
@@ -121,7 +128,7 @@ func TestPreloadInLongPipelines(t *testing.T) {
 			t.Fatalf("got %q, want %q", got, want)
 		}
 	}
-	expected := strings.Join(seen["expected"], "\n")
+	expected := strings.Join(seen.buckets, "\n")
 	for name, want := range map[string]int{"all": 64, "run": 64, "rare": 0} {
 		if got := strings.Count(expected, name); got != want {
 			t.Errorf("preloaded %d buckets of the policy %s, want %d", got, name, want)

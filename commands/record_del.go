@@ -27,5 +27,6 @@ func runRecordDel(c *Call) error {
 		return err
 	}
 	change := policy.RecordChange{Name: name, IfVersion: ifVersion, Delete: true}
-	return c.changeRecord(&change, func(result ops.ChangedRecord) { c.W.Int(bit(result.Existed)) })
+	c.changeRecord(&change, func(result ops.ChangedRecord) { c.W.Int(bit(result.Existed)) })
+	return nil
 }

@@ -29,10 +29,7 @@ func recordGetCommand() Command {
 }
 
 func runRecordGet(c *Call) error {
-	records, err := c.records()
-	if err != nil {
-		return err
-	}
+	records := c.records()
 	if record, ok := records.Get(string(c.Args[1])); ok {
 		c.writeRecord(records, &record)
 	} else {
@@ -42,13 +39,7 @@ func runRecordGet(c *Call) error {
 }
 
 // records returns the records and grants that this node knows.
-func (c *Call) records() (*policy.Records, error) {
-	view, err := c.d.engine.Policies()
-	if err != nil {
-		return nil, err
-	}
-	return view.Records(), nil
-}
+func (c *Call) records() *policy.Records { return c.d.engine.Policies().Records() }
 
 // writeRecord writes a map with r, and with its client's grants in records.
 func (c *Call) writeRecord(records *policy.Records, r *policy.Record) {

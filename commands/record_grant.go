@@ -1,10 +1,6 @@
 package commands
 
-import (
-	"cmp"
-
-	"github.com/rlserver/rlserver/internal/ops"
-)
+import "github.com/rlserver/rlserver/internal/ops"
 
 func grantCommand() Command {
 	return Command{
@@ -35,13 +31,12 @@ func grantCommand() Command {
 }
 
 func runGrant(c *Call) error {
-	_, err := c.d.engine.Policies()
 	r := c.reader()
 	client := string(r.take("client"))
 	units := r.units("units", 0)
 	r.option("POLICY")
 	name := string(r.take("POLICY"))
-	if err := cmp.Or(err, c.requireRecordStore(), r.end()); err != nil {
+	if err := r.end(); err != nil {
 		return c.logRefusal(c.entry, err)
 	}
 	await(c, "RL.USAGE", func(done func(ops.Granted, error)) {

@@ -71,7 +71,8 @@ func runRecordSet(c *Call) error {
 	if err := r.end(); err != nil {
 		return c.logRefusal(c.entry, err)
 	}
-	return c.changeRecord(&change, func(result ops.ChangedRecord) { c.W.Int(int64(result.Version)) })
+	c.changeRecord(&change, func(result ops.ChangedRecord) { c.W.Int(int64(result.Version)) })
+	return nil
 }
 
 // recordAttr reads the name and the value after ATTR into attrs.
@@ -105,19 +106,8 @@ func (r *reader) keyHash(option string) policy.KeyHash {
 }
 
 // changeRecord waits for the commit of a change. After success, reply writes the reply.
-func (c *Call) changeRecord(change *policy.RecordChange, reply func(ops.ChangedRecord)) error {
-	if err := c.requireRecordStore(); err != nil {
-		return err
-	}
+func (c *Call) changeRecord(change *policy.RecordChange, reply func(ops.ChangedRecord)) {
 	await(c, "RL.CLIENT.GET", func(done func(ops.ChangedRecord, error)) {
 		c.ops().ChangeRecord(c.caller(), *change, ops.MissingIsFine(done))
 	}, reply)
-	return nil
-}
-
-func (c *Call) requireRecordStore() error {
-	if c.ops().Records == nil {
-		return errorf("this server stores no client records")
-	}
-	return nil
 }

@@ -108,18 +108,6 @@ func TestRecordsAreNotRedirectedAndKeysNotForwarded(t *testing.T) {
 	pair.Expect(0, "RL.CLIENT.DEL "+client, "1")
 }
 
-func TestServerWithoutRecordStore(t *testing.T) {
-	w := newTestNode(t)
-	cfg := w.config()
-	cfg.Records = nil
-	w.serve(t, cfg)
-	for _, line := range []string{"RL.CLIENT.SET c", "RL.CLIENT.DEL c", "RL.GRANT c 1 POLICY p"} {
-		if got := w.show(t, line); got != "(error) ERR this server stores no client records\n" {
-			t.Errorf("%s: %s", line, got)
-		}
-	}
-}
-
 // FuzzAPIKeyStaysSecret puts a key among arbitrary words, which 0xff separates.
 func FuzzAPIKeyStaysSecret(f *testing.F) {
 	const secret = "canary-key"

@@ -12,7 +12,7 @@ func TestAuthFailureIsReported(t *testing.T) {
 	var failures []string
 	w := newTestNode(t)
 	cfg := w.config()
-	cfg.Events.AuthFailed = func(user, addr string) { failures = append(failures, user+" "+addr) }
+	cfg.Commands.Events.AuthFailed = func(user, addr string) { failures = append(failures, user+" "+addr) }
 	w.users = passwordUsers("pw", "")
 	w.serve(t, cfg)
 	w.send([]byte("AUTH x\r\nAUTH bob pw\r\nHELLO 3 AUTH default x\r\nAUTH \"\" pw\r\nAUTH " + strings.Repeat("n", 99) + " x\r\n"))

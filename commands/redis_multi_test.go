@@ -7,8 +7,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
+	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp"
+	"github.com/rlserver/rlserver/state"
 	"github.com/rlserver/rlserver/tests/memcluster"
 )
 
@@ -73,7 +76,46 @@ func TestIsolationEnds(t *testing.T) {
 			s := resp.NewSession(resp.ClientInfo{ID: 7}, w.handler, &w.limits, events)
 			memcluster.Exchange(s, []byte(test.send), w.now)
 			// Lock the key's slot. The test hangs here if the transaction has not unlocked it.
-			w.store.Hold([]uint16{w.owner.Slot([]byte("k"))}).Release()
+			w.store.Hold([]uint16{state.Slot([]byte("k"))}).Release()
+		})
+	}
+}
+
+// A transaction unlocks its slots before it waits for a policy's bucket in another slot. Two transactions could
+// otherwise wait for each other.
+func TestTransactionWaitsWithoutLocks(t *testing.T) {
+	for _, line := range []string{
+		"RL.CHECK k", "RL.CHECK k TIER shadow", "RL.EXPLAIN k", "RL.USAGE k",
+		"RL.REFUND k 1 POLICY all", "RL.RESET k POLICY all", "RL.INSPECT k POLICY all",
+	} {
+		t.Run(line, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newTestNode(t)
+				w.mustSet(t, "RL.POLICY.SET all LIMIT 9 WINDOW 1h PER -", "RL.POLICY.SET own LIMIT 9 WINDOW 1h TIER shadow",
+					"RL.POLICY.SET trial LIMIT 9 WINDOW 1h PER - TIER shadow SCOPE trial MODE shadow")
+				own := state.Slot([]byte("k"))
+				var others []uint16
+				for _, name := range []string{"all", "trial"} {
+					bucket, err := w.engine.Bucket(w.policies.View().Get(name), &policy.Request{Client: []byte("k")})
+					if err != nil || bucket.Slot == own {
+						t.Fatalf("policy %s has the slot %d, %v", name, bucket.Slot, err)
+					}
+					others = append(others, bucket.Slot)
+				}
+				held := w.store.Hold(others)
+				var replies []byte
+				go func() { replies, _ = w.send([]byte("MULTI\r\nRL.ALLOW k 9 1h\r\n" + line + "\r\nEXEC\r\n")) }()
+				synctest.Wait()
+				if replies != nil {
+					t.Errorf("the transaction has not waited: %q", replies)
+				}
+				w.store.Hold([]uint16{own}).Release() // a deadlock, unless the transaction has unlocked its slot
+				held.Release()
+				synctest.Wait()
+				if got := memcluster.Show(t, replies); !strings.Contains(got, "[[1 9 8 ") || strings.Contains(got, "(error)") {
+					t.Error(got)
+				}
+			})
 		})
 	}
 }
@@ -81,7 +123,7 @@ func TestIsolationEnds(t *testing.T) {
 // A slow command without keys unlocks the transaction's slots, and later commands see a fresh time.
 func TestSlowCommandsUnlockSlots(t *testing.T) {
 	w := newTestNode(t)
-	slots := []uint16{w.owner.Slot([]byte("k"))}
+	slots := []uint16{state.Slot([]byte("k"))}
 	asked := 0
 	w.server.onSettings = func() {
 		asked++

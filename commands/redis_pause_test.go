@@ -76,11 +76,11 @@ func TestPauseWrites(t *testing.T) {
 	a.do("TTL k", "-2")
 	a.do("RL.ALLOW k 2 1h", "")
 	b.do("DEL k", "")
-	w.advance(999 * millisecond)
+	w.Advance(999 * millisecond)
 	if a.woken || b.woken {
 		t.Error("woken before the pause is over")
 	}
-	w.advance(millisecond)
+	w.Advance(millisecond)
 	a.expectResumed("[1 2 1 0 1800000]")
 	b.expectResumed("1")
 	a.do("RL.ALLOW k 2 1h", "[1 2 1 0 1800000]")
@@ -95,13 +95,13 @@ func TestPauseAll(t *testing.T) {
 	admin.do("CLIENT UNPAUSE", "OK")
 	a.expectResumed("PONG")
 	a.do("PING", "PONG")
-	w.advance(1000 * millisecond) // the timer of the canceled pause has no effect
+	w.Advance(1000 * millisecond) // the timer of the canceled pause has no effect
 	admin.do("CLIENT PAUSE 100 ALL", "OK")
 	a.do("CLIENT NOSUCH", "(error) ERR unknown subcommand 'NOSUCH'. Try CLIENT HELP.")
 	a.do("NOSUCH", "(error) ERR unknown command 'NOSUCH', with args beginning with: ")
 	admin.do("PING", "")
 	a.do("ECHO hello", "")
-	w.advance(100 * millisecond)
+	w.Advance(100 * millisecond)
 	admin.expectResumed("PONG")
 	a.expectResumed(`"hello"`)
 }
@@ -113,13 +113,13 @@ func TestPauseAgain(t *testing.T) {
 	admin.do("CLIENT PAUSE 1000 WRITE", "OK")
 	admin.do("CLIENT PAUSE 100 WRITE", "OK")
 	a.do("RL.ALLOW k 2 1h", "")
-	w.advance(500 * millisecond)
+	w.Advance(500 * millisecond)
 	admin.do("CLIENT PAUSE 1000 ALL", "OK")
-	w.advance(999 * millisecond)
+	w.Advance(999 * millisecond)
 	if a.woken {
 		t.Error("woken by the end of the first pause")
 	}
-	w.advance(millisecond)
+	w.Advance(millisecond)
 	a.expectResumed("[1 2 1 0 1800000]")
 
 	admin.do("CLIENT PAUSE 0", "OK")
@@ -144,7 +144,7 @@ func TestPauseTransactions(t *testing.T) {
 	reads.do("EXEC", "[-2]")
 	reads.do("MULTI", "OK")
 	reads.do("RL.ALLOW k 2 1h", "")
-	w.advance(1000 * millisecond)
+	w.Advance(1000 * millisecond)
 	writes.expectResumed("[[1 2 1 0 1800000]]")
 	reads.expectResumed("QUEUED")
 	reads.do("EXEC", "[[1 2 0 0 3600000]]")
@@ -156,7 +156,7 @@ func TestPauseKeepsTheOrder(t *testing.T) {
 	admin, a := w.newClient(t, 11), w.newClient(t, 12)
 	admin.do("CLIENT PAUSE 1000 WRITE", "OK")
 	a.do("CLIENT REPLY SKIP\r\nRL.ALLOW k 2 1h\r\nPING\r\nRL.ALLOW k 2 1h", "")
-	w.advance(1000 * millisecond)
+	w.Advance(1000 * millisecond)
 	a.expectResumed("PONG\n[1 2 0 0 3600000]")
 }
 

@@ -14,8 +14,9 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/base/discovery"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/entrance/acl"
-	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/state"
 	"github.com/rlserver/rlserver/tests/memcluster"
@@ -35,20 +36,27 @@ type testNode struct {
 	warnings []string // about policies
 	cluster  *fakeCluster
 	users    *acl.Users
+	engine   *decide.Engine
 	handler  *commands.Dispatcher
 	limits   resp.Limits
 	session  *resp.Session
 	timers   []timer
 }
 
-// timer is a callback scheduled with Config.After.
+// timer is a callback scheduled with After.
 type timer struct {
 	at int64
 	do func()
 }
 
-// advance moves the clock forward and fires the timers that are due.
-func (w *testNode) advance(nanos int64) {
+func (w *testNode) Now() int64 { return w.now }
+
+func (w *testNode) After(nanos int64, do func()) {
+	w.timers = append(w.timers, timer{w.now + nanos, do})
+}
+
+// Advance moves the clock forward and fires the timers that are due.
+func (w *testNode) Advance(nanos int64) {
 	w.now += nanos
 	due := w.timers
 	w.timers = nil
@@ -86,33 +94,26 @@ func newTestNode(tb testing.TB) *testNode {
 	return w
 }
 
-func (w *testNode) config() commands.Config {
-	return commands.Config{
-		Buckets:       memcluster.NewBuckets(w.store),
-		Ownership:     w.owner,
-		Server:        w.server,
-		Users:         func() *acl.Users { return w.users },
-		Clock:         func() int64 { return w.clock.Add(w.took) },
-		After:         func(nanos int64, do func()) { w.timers = append(w.timers, timer{w.now + nanos, do}) },
-		Bounds:        limit.DefaultBounds(),
-		MaxKey:        commands.DefaultMaxKey,
-		Policies:      w.policies,
-		Records:       w.policies,
-		PolicyBuckets: memcluster.NewBuckets(w.store),
-		Cluster:       w.cluster,
-		Events:        commands.Events{PolicyWarning: w.warned},
-	}
+func (w *testNode) config() memcluster.Config {
+	cfg := memcluster.NewConfig(w.store, w.policies, w.owner, w)
+	cfg.Clock = func() int64 { return w.clock.Add(w.took) }
+	cfg.Commands.Server = w.server
+	cfg.Commands.Cluster = w.cluster
+	cfg.Commands.Users = func() *acl.Users { return w.users }
+	cfg.Commands.Events.PolicyWarning = w.warned
+	always := func() bool { return true }
+	cfg.Commands.Directory = discovery.New(discovery.Config{
+		Self: w.server.Describe().RunID, Ready: always, Decides: always,
+	})
+	return cfg
 }
 
 func (w *testNode) warned(name, warning string) { w.warnings = append(w.warnings, name+": "+warning) }
 
-// serve creates a dispatcher from cfg and opens a session on it.
-func (w *testNode) serve(tb testing.TB, cfg commands.Config) {
+// serve creates an engine and a dispatcher from cfg and opens a session on it.
+func (w *testNode) serve(tb testing.TB, cfg memcluster.Config) {
 	tb.Helper()
-	var err error
-	if w.handler, err = commands.New(cfg); err != nil {
-		tb.Fatal(err)
-	}
+	w.engine, _, w.handler = cfg.Build()
 	w.session = w.connect(1)
 }
 
@@ -154,7 +155,6 @@ type fakeOwner struct {
 	pause   func()          // called by Serve, if not nil
 }
 
-func (*fakeOwner) Slot(key []byte) uint16 { return state.Slot(key) }
 func (o *fakeOwner) Serve(slot uint16) (uint64, bool) {
 	if o.pause != nil {
 		o.pause()
@@ -246,7 +246,7 @@ func runScripts(t *testing.T, dir string) {
 				line = strings.TrimSpace(line)
 				switch line {
 				case "@counts":
-					for _, n := range append(w.handler.PolicyCounts(), w.handler.PolicyTotals()) {
+					for _, n := range append(w.engine.PolicyCounts(), w.engine.PolicyTotals()) {
 						fmt.Fprintf(&out, "%q: %d asked, %d denied; as a shadow %d, %d\n", n.Name, n.Decisions, n.Denied, n.Shadowed, n.ShadowDenied)
 					}
 					continue
@@ -275,7 +275,7 @@ func (w *testNode) runDirective(t *testing.T, words []string) {
 	slotOf := func(key string) map[uint16]bool { return map[uint16]bool{state.Slot([]byte(key)): true} }
 	switch words[0] {
 	case "advance":
-		w.advance(duration(t, words[1]))
+		w.Advance(duration(t, words[1]))
 	case "took":
 		w.took = duration(t, words[1])
 	case "acl":

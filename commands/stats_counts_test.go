@@ -44,9 +44,13 @@ func TestCounts(t *testing.T) {
 	}
 }
 
-// Refusals counts oversized keys, oversized sliding logs and lost slots, but no other errors.
+// The engine counts oversized keys, oversized sliding logs and lost slots, but no other errors.
 func TestRefusals(t *testing.T) {
 	w := newTestNode(t)
+	refusals := func() (keys, logs, lost uint64) {
+		s := w.engine.Stats()
+		return s.KeysTooLong, s.LogsTooLarge, s.UnknownOutcomes
+	}
 	long, longest := strings.Repeat("k", commands.DefaultMaxKey+1), strings.Repeat("k", commands.DefaultMaxKey)
 	for _, command := range []string{
 		"RL.ALLOW " + longest + " 1 1h", "RL.ALLOW k 0 1h", "RL.ALLOW '' 1 1h", "RL.ALLOW k 100000 1h ALGO sliding-log",
@@ -54,8 +58,8 @@ func TestRefusals(t *testing.T) {
 	} {
 		w.send([]byte(command + "\r\n"))
 	}
-	if got := w.handler.Refusals(); got != (commands.Refusals{}) {
-		t.Errorf("got %+v for requests within the bounds, want no refusals", got)
+	if keys, logs, lost := refusals(); keys+logs+lost != 0 {
+		t.Errorf("got %d, %d and %d for requests within the bounds, want no refusals", keys, logs, lost)
 	}
 	for _, command := range []string{
 		"RL.ALLOW " + long + " 1 1h", "CL.THROTTLE " + long + " 1 1 1", "EXISTS k " + long, "OBJECT ENCODING " + long,
@@ -69,7 +73,7 @@ func TestRefusals(t *testing.T) {
 	}
 	w.owner.lost = map[uint16]bool{state.Slot([]byte("k")): true}
 	w.send([]byte("RL.ALLOW k 1 1h\r\n"))
-	if got, want := w.handler.Refusals(), (commands.Refusals{KeysTooLong: 7, LogsTooLarge: 2, Replaced: 1}); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
+	if keys, logs, lost := refusals(); keys != 7 || logs != 2 || lost != 1 {
+		t.Errorf("got %d keys, %d logs and %d lost slots, want 7, 2 and 1", keys, logs, lost)
 	}
 }

@@ -65,9 +65,9 @@ func (t *runTimes) usec(calls uint64) int64 {
 
 // timed runs a command, and records its duration for INFO, LATENCY and SLOWLOG.
 func (c *Call) timed(e *entry) error {
-	started := c.d.cfg.Clock()
+	started := c.d.node.Clock()
 	err := e.Run(c)
-	took := max(c.d.cfg.Clock()-started, 0)
+	took := max(c.d.node.Clock()-started, 0)
 	e.stats.times.add(took)
 	if e.Flags&FlagFast != 0 {
 		c.d.latency.record(LatencyFastCommand, c.Now, took)
@@ -78,13 +78,13 @@ func (c *Call) timed(e *entry) error {
 	return err
 }
 
-// timeBatch reports to LATENCY and Events.Decided how long the session took for the n decisions
-// whose replies it is about to send.
+// timeBatch reports to LATENCY and the engine's OnConfirmed how long the session took for the n
+// decisions whose replies it is about to send.
 func (d *Dispatcher) timeBatch(s *resp.Session, n int) {
 	started := s.Context.(*Call).Now
-	took := max(d.cfg.Clock()-started, 0)
+	took := max(d.node.Clock()-started, 0)
 	d.latency.record(LatencyFastCommand, started, took)
-	if d.cfg.Events.Decided != nil {
-		d.cfg.Events.Decided(s.ID(), took, n)
+	if d.node.OnConfirmed != nil {
+		d.node.OnConfirmed(s.ID(), took, n)
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // newTimedNode returns a node that uses one clock for decisions and timing, and a counter of that
 // clock's reads.
-func newTimedNode(t *testing.T, change ...func(*commands.Config)) (w *testNode, readings *int) {
+func newTimedNode(t *testing.T, change ...func(*memcluster.Config)) (w *testNode, readings *int) {
 	t.Helper()
 	w, readings = newTestNode(t), new(int)
 	cfg := w.config()
@@ -71,8 +71,8 @@ func TestTimingOfBatches(t *testing.T) {
 		n           int
 	}
 	var got []batchEvent
-	w, _ := newTimedNode(t, func(cfg *commands.Config) {
-		cfg.Events.Decided = func(lane, nanos int64, n int) { got = append(got, batchEvent{lane, nanos, n}) }
+	w, _ := newTimedNode(t, func(cfg *memcluster.Config) {
+		cfg.OnConfirmed = func(lane, nanos int64, n int) { got = append(got, batchEvent{lane, nanos, n}) }
 	})
 	w.send([]byte("CONFIG SET latency-monitor-threshold 100\r\n"))
 	// The first call of each command is always timed. Make these calls now, so that their clock reads

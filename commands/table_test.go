@@ -143,18 +143,6 @@ func TestArity(t *testing.T) {
 	}
 }
 
-func TestConfigNamesEverythingMissing(t *testing.T) {
-	_, err := New(Config{})
-	if err == nil {
-		t.Fatal("New accepted an empty Config")
-	}
-	for _, part := range []string{"buckets", "ownership", "server", "users", "clock", "MaxKey", "MaxLog"} {
-		if !strings.Contains(err.Error(), part) {
-			t.Errorf("%q is not reported: %v", part, err)
-		}
-	}
-}
-
 func TestHumanBytes(t *testing.T) {
 	for n, want := range map[int64]string{0: "0B", 1023: "1023B", 1024: "1.00K", 1536: "1.50K", 1 << 20: "1.00M", 5 << 30: "5.00G", 1 << 42: "4.00T", 1 << 52: "4096.00T"} {
 		if got := humanBytes(n); got != want {

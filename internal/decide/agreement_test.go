@@ -12,6 +12,7 @@ import (
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp"
+	"github.com/rlserver/rlserver/state"
 	"github.com/rlserver/rlserver/tests/memcluster"
 )
 
@@ -139,7 +140,7 @@ func (a *agreement) drawBatch(draw func() request) (batch []request) {
 
 func (a *agreement) hasSeveralOwners(r request) bool {
 	o := a.node().Ownership
-	owner := func(home string) string { return o.Owner(o.Slot([]byte(home))) }
+	owner := func(home string) string { return o.Owner(state.Slot([]byte(home))) }
 	return slices.ContainsFunc(r.homes(), func(home string) bool { return owner(home) != owner(r.key) })
 }
 

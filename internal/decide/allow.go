@@ -3,6 +3,7 @@ package decide
 import (
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state"
 )
 
 // Allow decides req with the bucket of key, and charges the bucket if req is allowed. It returns a
@@ -13,7 +14,7 @@ func (p *Pipeline) Allow(key []byte, spec limit.Spec, req limit.Request, now int
 			return nil, nil, &kindError{ErrInvalid, err}
 		}
 	}
-	slot := p.e.cfg.Ownership.Slot(key)
+	slot := state.Slot(key)
 	version, local, err := p.Locate(slot)
 	if err != nil {
 		return nil, nil, err
@@ -27,7 +28,7 @@ func (p *Pipeline) Allow(key []byte, spec limit.Spec, req limit.Request, now int
 		result, pending := p.checkRemote(k, now, now)
 		return result, pending, nil
 	}
-	if p.result.Decision, err = p.access.Keys.Decide(key, spec, req, now); err != nil {
+	if p.result.Decision, err = p.access.Decide(key, spec, req, now); err != nil {
 		return nil, nil, err
 	}
 	if isDenial(p.result.Decision) && counted(&req) {

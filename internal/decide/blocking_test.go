@@ -66,16 +66,16 @@ func newTestNode(t *testing.T, onError policy.OnError, policies ...policy.Policy
 		view = view.Set(rule.WithVersion(uint64(i + 1)))
 	}
 	for i := range n.policies {
-		n.policies[i].Replace(view)
+		n.policies[i].SetView(view)
 	}
 	n.cluster = memcluster.New(t, memcluster.Options{
 		Members: 2,
 		OnError: onError,
 		Clock:   memcluster.BubbleClock{},
-		Configure: func(node int, cfg *commands.Config) {
+		Configure: func(node int, cfg *memcluster.Config) {
 			cfg.MaxKey, cfg.Policies = 32, &n.policies[node]
 			if node == 0 {
-				cfg.Persistence, cfg.Starting = n, func() error { return n.starting }
+				cfg.Disk, cfg.Starting = n, func() error { return n.starting }
 			}
 		},
 	})

@@ -388,7 +388,7 @@ func TestMovedSlotKeepsTheIDOfALostCharge(t *testing.T) {
 	}
 }
 
-// An early request is a peek with a charge ID, so an older owner only peeks, and is then charged in a second round.
+// An early request is a peek with a charge ID. An owner that only peeks is charged in a second round.
 func TestEarlyBytes(t *testing.T) {
 	c := newTeams(t)
 	c.restart(t, "LIMIT 1000 WINDOW 1h", "LIMIT 1000 WINDOW 1h")
@@ -408,7 +408,7 @@ func TestEarlyBytes(t *testing.T) {
 		return slices.Concat([]byte{1, 0x15, 1}, request[12:]) // the peek without its ID
 	}
 	if trips := c.ask(firstGateway, c.check("client"), "[1 1000 999 "); trips != 3 {
-		t.Errorf("%d round trips with older owners", trips)
+		t.Errorf("%d round trips with owners that only peek", trips)
 	}
 	c.expectUsed(1)
 }

@@ -88,7 +88,7 @@ func (f *preloadedPolicy) fill(e *Engine, clients [][]byte) {
 		}
 	}
 	f.buckets = f.buckets[:len(f.fixed)]
-	e.cfg.PolicyBuckets.ExpectPolicies(f.buckets)
+	e.cfg.Preloader.ExpectPolicies(f.buckets)
 }
 
 // take counts a use of rule, and returns the client's bucket if it was preloaded, and otherwise nil.

@@ -119,7 +119,7 @@ func (p *Pipeline) peekLocalBuckets(k *check, now int64) {
 		if k.remoteVersions[i] != 0 || !p.e.Serves(k.buckets[i].Slot) {
 			continue
 		}
-		if _, err := p.access.Policies.DecideAll(k.buckets[i:i+1], req, now, p.check.one[:]); err == nil {
+		if _, err := p.access.DecideAll(k.buckets[i:i+1], req, now, p.check.one[:]); err == nil {
 			k.decisions[i] = p.check.one[0]
 		}
 	}

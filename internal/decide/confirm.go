@@ -6,6 +6,7 @@ import (
 
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state"
 )
 
 // Confirmation checks, right before a batch of replies is sent, that this node still owns the slots
@@ -111,7 +112,7 @@ func (p *Pipeline) AllowLost(key []byte, spec limit.Spec, req limit.Request, now
 		return nil, p.e.SlotLost()
 	}
 	k := &p.beginCheck(checkOptions{}).check
-	k.setKey(p.e.cfg.Ownership.Slot(key), 0, key, &spec, &req)
+	k.setKey(state.Slot(key), 0, key, &spec, &req)
 	if err := p.e.replaceOwner(k, now, ErrSlotLost); err != nil {
 		return nil, err
 	}

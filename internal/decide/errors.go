@@ -47,8 +47,7 @@ func (e *RuleError) Error() string {
 func (e *RuleError) Unwrap() []error { return []error{ErrInvalid, e.Err} }
 
 var (
-	errNoPolicies = Errorf(ErrInvalid, "this server has no policies; RL.ALLOW takes its limits with the request")
-	errNoReply    = Errorf(ErrOutcomeUnknown, "outcome unknown: the key's owner did not answer; the request may have been charged")
+	errNoReply = Errorf(ErrOutcomeUnknown, "outcome unknown: the key's owner did not answer; the request may have been charged")
 
 	// CountError counts these two errors, because they come from bounds that the operator can
 	// change.
@@ -100,8 +99,6 @@ func operationError(cause error, local bool) error {
 		return &kindError{ErrInvalid, refusal}
 	case owner.TryAgain:
 		return &kindError{ErrNotExecuted, refusal}
-	case owner.Starting:
-		return &kindError{ErrStarting, refusal}
 	default:
 		if local || cause == nil {
 			return cause

@@ -11,9 +11,13 @@ import (
 	"github.com/rlserver/rlserver/state"
 )
 
+type noPolicies struct{}
+
+func (noPolicies) View() *policy.View { return &policy.View{} }
+
 // A flood of keys with a short window evicts its own units, which are counted, and not those of quotas.
 func TestUnpaidUnitsPreferLongWindows(t *testing.T) {
-	e := New(Config{Forwarding: &Forwarding{}, Clock: func() int64 { return 0 }})
+	e := New(Config{Policies: noPolicies{}, Forwarding: &Forwarding{}, Clock: func() int64 { return 0 }})
 	allow := func(keys int, window int64) {
 		for i := range keys {
 			k := check{checkOptions: checkOptions{req: limit.Request{Cost: 2}}}
@@ -51,7 +55,7 @@ func TestOnceIsChargedAfterAFallback(t *testing.T) {
 func TestChargeBytes(t *testing.T) {
 	spec := limit.Spec{Algorithm: limit.FixedWindow, Limit: 5, Burst: 5, Window: second}
 	charge := &owner.Charge{Section: snapshot.Slot{Slot: 7, Records: []state.Record{{Key: []byte("k"), Policy: true, Spec: spec, Bucket: limit.Bucket{B: 9}}}}}
-	request := owner.AppendRequest(nil, charge, 0)
+	request := owner.AppendRequest(nil, charge)
 	if got := fmt.Sprintf("%x", request); got != "08524c534e41500101030000007fe12295021407000000000104058094ebdc030501016b00000914896bc6" {
 		t.Errorf("the request is %s", got)
 	}
@@ -59,10 +63,9 @@ func TestChargeBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var call ForwardedCall
-	New(Config{Ownership: Standalone{}, Forwarding: &Forwarding{Copies: store}}).BeginForwarded(&call, true, 1, 0)
+	call := New(Config{Store: store, Ownership: Standalone{}}).BeginForwarded(true, 1, 0)
 	for n := range len(request) + 1 {
-		_, err := call.Execute(nil, request[:n])
+		_, err := call.Answer(nil, request[:n])
 		if whole := n == len(request); (err == nil) != whole || (store.Stats().PolicyKeys == 1) != whole {
 			t.Errorf("%d bytes: %v, %+v", n, err, store.Stats())
 		}

@@ -22,8 +22,8 @@ import (
 func (e *Engine) known(k *check, i int, req limit.Request, now int64) (denied *limit.Decision, remaining int64) {
 	bucket := &k.buckets[i]
 	remaining = bucket.Spec.Capacity()
-	if f := e.cfg.Forwarding; f.hasCopy(bucket.Slot) {
-		d := f.Copies.PeekCopy(bucket, !k.keyed, req, now)
+	if e.cfg.Forwarding.hasCopy(bucket.Slot) {
+		d := e.cfg.Store.PeekCopy(bucket, !k.keyed, req, now)
 		if isDenial(d) {
 			return &d, 0
 		}
@@ -59,9 +59,9 @@ func (e *Engine) unpaidWaitMS(k *check, i int, units, now int64) (waitMS int64) 
 		}
 		return false
 	})
-	if f := e.cfg.Forwarding; f.hasCopy(bucket.Slot) {
+	if e.cfg.Forwarding.hasCopy(bucket.Slot) {
 		plain := policy.Ask{Slot: bucket.Slot, Key: bucket.Key, Spec: bucket.Spec, Strict: bucket.Strict}
-		if d := f.Copies.PeekCopy(&plain, !k.keyed, limit.Request{Cost: used + units}, now); isDenial(d) {
+		if d := e.cfg.Store.PeekCopy(&plain, !k.keyed, limit.Request{Cost: used + units}, now); isDenial(d) {
 			waitMS = max(waitMS, d.WaitMS)
 		}
 	}

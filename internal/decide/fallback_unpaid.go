@@ -61,7 +61,7 @@ func (u *unpaid) add(other unpaid, now int64) {
 		*u, other = other, *u
 	}
 	at := u.readAt(now)
-	room := limit.Room(u.Spec, &u.Bucket, at) // an owner of release 0.4.0 would turn the rest into debt
+	room := limit.Room(u.Spec, &u.Bucket, at) // the owner would not charge the rest
 	limit.Add(u.Spec, &u.Bucket, other.Spec, &other.Bucket, at, room)
 	u.allowed += other.allowed
 	if u.end == 0 {
@@ -106,7 +106,7 @@ func (e *Engine) addUnpaid(slot uint16, key []byte, u unpaid, now int64) {
 
 // isCustomerQuota reports whether a policy's bucket is the quota of a client with a record.
 func (e *Engine) isCustomerQuota(key []byte, spec limit.Spec) bool {
-	return policy.IsQuota(spec) && e.cfg.Policies != nil && e.cfg.Policies.View().OfCustomer(key)
+	return policy.IsQuota(spec) && e.cfg.Policies.View().OfCustomer(key)
 }
 
 // waive gives up the units of r for which selects returns true, and reports whether r is empty then.

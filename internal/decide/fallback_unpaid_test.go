@@ -1,6 +1,7 @@
 package decide_test
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,11 +10,11 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/snapshot"
 	"github.com/rlserver/rlserver/state"
 	"github.com/rlserver/rlserver/tests/memcluster"
 )
@@ -21,7 +22,6 @@ import (
 // outage is two members. Node 0 uses the fallback for the keys of node 1, and the test sees the charges that arrive.
 type outage struct {
 	*memcluster.Cluster
-	owner.CopyStore
 
 	sender   *memcluster.Node
 	received []state.Record
@@ -37,13 +37,24 @@ func newOutage(t *testing.T) *outage {
 
 func (o *outage) begin() {
 	o.sender, o.received, o.refusal = o.Nodes[0], nil, nil
-	o.Nodes[1].Config().Forwarding.Copies = o
-	o.Down[1] = commands.ErrNotAsked
+	o.Refuse = o.receive
+	o.Down[1] = decide.ErrNotExecuted
 }
 
-func (o *outage) Add(_ uint16, r *state.Record, _ int64) error {
+func (o *outage) receive(request []byte, now int64) error {
+	if request[0] != owner.AppendRequest(nil, &owner.Charge{})[0] {
+		return nil
+	}
+	r, err := snapshot.NewReader(bytes.NewReader(request[1:]), snapshot.At(now))
+	if err != nil {
+		return err
+	}
+	section, err := r.Next()
+	if err != nil || len(section.Records) == 0 {
+		return err
+	}
 	if o.refusal == nil {
-		o.received = append(o.received, *r)
+		o.received = append(o.received, section.Records...)
 	}
 	return o.refusal
 }
@@ -109,10 +120,7 @@ func TestOutcomesOfFallbackUnits(t *testing.T) {
 					o.Down[1] = nil
 					o.sender.MustSend("RL.RESET " + client + " POLICY p")
 				case step == "refused reset":
-					o.Older = true
-					o.Link = func(m *memcluster.Message) { m.Answer([]byte("-LOADING rlserver is starting\r\n"), nil) }
-					o.Expect(0, "RL.RESET "+client+" POLICY p", "(error) LOADING ")
-					o.Link = nil
+					o.Expect(0, "RL.RESET "+client+" POLICY p", "(error) TRYAGAIN ")
 				case strings.HasPrefix(step, "LIMIT"):
 					o.sender.MustSend("RL.POLICY.SET p " + step)
 				default:
@@ -149,7 +157,7 @@ func TestFallbackOutcomesAddUp(t *testing.T) {
 		allowed := uint64(0)
 		ask := func(t *rapid.T, command string) {
 			cost, down := costs.Draw(t, "cost"), o.Down[1]
-			o.Down[1] = rapid.SampledFrom([]error{commands.ErrNotAsked, commands.ErrNotAsked, memcluster.ErrTimedOut}).Draw(t, "cause")
+			o.Down[1] = rapid.SampledFrom([]error{decide.ErrNotExecuted, decide.ErrNotExecuted, memcluster.ErrTimedOut}).Draw(t, "cause")
 			words := rapid.SampledFrom([]string{"", "", "", " ID a", " PEEK"}).Draw(t, "words")
 			reply := o.sender.Send(fmt.Sprint(command, " COST ", cost, words))
 			if strings.HasPrefix(reply, "[1 ") && words != " PEEK" {
@@ -178,7 +186,7 @@ func TestFallbackOutcomesAddUp(t *testing.T) {
 			},
 			"charge": func(t *rapid.T) {
 				o.Down[1], o.refusal = nil, rapid.SampledFrom([]error{nil, state.ErrNoRoom}).Draw(t, "refusal")
-				failures := rapid.SampledFrom([]error{nil, nil, commands.ErrNotAsked, memcluster.ErrTimedOut})
+				failures := rapid.SampledFrom([]error{nil, nil, decide.ErrNotExecuted, memcluster.ErrTimedOut})
 				o.Link = func(m *memcluster.Message) {
 					link := o.Link
 					if o.Link = nil; rapid.Bool().Draw(t, "a request comes in between") {
@@ -219,7 +227,7 @@ func TestLastChargeWaitsForChargeInFlight(t *testing.T) {
 		messages := 0
 		o.Link = func(m *memcluster.Message) {
 			if messages++; messages == 2 { // it follows the probe
-				time.AfterFunc(time.Second, func() { m.Answer(nil, commands.ErrNotAsked) })
+				time.AfterFunc(time.Second, func() { m.Answer(nil, decide.ErrNotExecuted) })
 			} else {
 				m.Deliver()
 			}
@@ -256,7 +264,7 @@ func TestStrangersDoNotEvictCustomersFromFallback(t *testing.T) {
 	flood(0, "")
 	o.Advance(2000 * millisecond) // the denial cache ends
 
-	o.Down[1] = commands.ErrNotAsked
+	o.Down[1] = decide.ErrNotExecuted
 	for i := range customers {
 		o.Expect(0, "RL.CHECK "+name("paying", i), "[1 ")
 	}
@@ -303,6 +311,6 @@ func TestReadingUsageKeepsTheLastDenial(t *testing.T) {
 	pair.Expect(0, "RL.CHECK "+client, "[0 ")
 	pair.Nodes[0].MustSend("RL.USAGE " + client)
 	pair.Advance(10 * second)
-	pair.Down[1] = commands.ErrNotAsked
+	pair.Down[1] = decide.ErrNotExecuted
 	pair.Expect(0, "RL.CHECK "+client, "[0 ")
 }

@@ -13,7 +13,7 @@ import (
 
 // UsageOptions selects what a reading of usage lists.
 type UsageOptions struct {
-	Previous bool // also read the previous windows, which fails if an owner is too old
+	Previous bool // also read the previous windows
 	All      bool // list the request's blocks and all of the client's own buckets; see View.OwnBuckets
 }
 

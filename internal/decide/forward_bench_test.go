@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -19,8 +18,8 @@ type directOwner struct {
 	reply []byte
 }
 
-func (o *directOwner) Ask(q commands.Questions) {
-	call := o.owner.Dispatcher.Answering(true, q.Len(), memcluster.Start)
+func (o *directOwner) Ask(q decide.Questions) {
+	call := o.owner.BeginForwarded(true, q.Len(), memcluster.Start)
 	for i := range q.Len() {
 		_, request := q.Question(i)
 		var err error
@@ -35,7 +34,7 @@ func (o *directOwner) Ask(q commands.Questions) {
 func newDirectPair(tb testing.TB) *memcluster.Cluster {
 	tb.Helper()
 	link := &directOwner{}
-	pair := memcluster.NewPair(tb, policy.OnErrorError, func(_ int, cfg *commands.Config) { cfg.Sharing.Remote = link })
+	pair := memcluster.NewPair(tb, policy.OnErrorError, func(_ int, cfg *memcluster.Config) { cfg.Forwarding.Forwarder = link })
 	link.owner = pair.Nodes[1]
 	pair.Nodes[0].MustSend("RL.POLICY.SET everybody LIMIT 1000000000 WINDOW 1d")
 	return pair

@@ -7,7 +7,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/tests/memcluster"
@@ -176,7 +175,7 @@ func TestDenialCacheWithPolicies(t *testing.T) {
 	if pair.Forwarded.Load() != asked {
 		t.Errorf("%d more requests were forwarded, want 0", pair.Forwarded.Load()-asked)
 	}
-	for _, c := range w.Dispatcher.PolicyCounts() {
+	for _, c := range w.PolicyCounts() {
 		if c.Name == "mine" && (c.Decisions != 13 || c.Denied != 11) {
 			t.Errorf("%+v, want 13 decisions and 11 denials", c)
 		}
@@ -274,7 +273,7 @@ func TestHotKey(t *testing.T) {
 
 // A denial from the cache does not allocate, and does not make the session wait.
 func TestCachedDenialsDoNotAllocate(t *testing.T) {
-	pair := memcluster.NewPair(t, policy.OnErrorLocal, func(_ int, cfg *commands.Config) {
+	pair := memcluster.NewPair(t, policy.OnErrorLocal, func(_ int, cfg *memcluster.Config) {
 		cfg.After = func(int64, func()) {}
 	})
 	w := pair.Nodes[0]

@@ -3,7 +3,6 @@ package decide_test
 import (
 	"testing"
 
-	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/memcluster"
 )
@@ -11,7 +10,7 @@ import (
 // newUnsyncedPair returns two nodes with separate policies, to simulate replication lag.
 func newUnsyncedPair(t *testing.T) *memcluster.Cluster {
 	t.Helper()
-	return memcluster.NewPair(t, policy.OnErrorClosed, func(_ int, cfg *commands.Config) { cfg.Policies = &memcluster.Policies{} })
+	return memcluster.NewPair(t, policy.OnErrorClosed, func(_ int, cfg *memcluster.Config) { cfg.Policies = &memcluster.Policies{} })
 }
 
 // setOnBoth runs policy commands on both nodes.
@@ -52,7 +51,7 @@ func TestOwnersNewerPolicyDecides(t *testing.T) {
 // An owner that lags could keep no count for an undo, so it starts a quota's bucket in the windows that it knows.
 func TestOwnersWindowsStartAQuota(t *testing.T) {
 	var policies [2]memcluster.Policies
-	pair := memcluster.NewPair(t, policy.OnErrorClosed, func(i int, cfg *commands.Config) { cfg.Policies = &policies[i] })
+	pair := memcluster.NewPair(t, policy.OnErrorClosed, func(i int, cfg *memcluster.Config) { cfg.Policies = &policies[i] })
 	pair.Nodes[1].Store.KeepCounts(policies[1].View)
 	client := memcluster.KeyOn(1, "client")
 	setOnBoth(t, pair, "RL.POLICY.SET p LIMIT 10 WINDOW 24h")

@@ -3,7 +3,7 @@ package decide_test
 import (
 	"testing"
 
-	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/memcluster"
 )
@@ -11,7 +11,7 @@ import (
 // gainingOwner simulates slots that move to this node. It starts with the even or the odd slots.
 // For any other slot, Serve reports false on the first call and true afterwards.
 type gainingOwner struct {
-	commands.Ownership
+	decide.Ownership
 	seen map[uint16]bool
 }
 
@@ -31,7 +31,7 @@ func TestSlotArrivesInPipeline(t *testing.T) {
 		"RL.ALLOW " + memcluster.KeyOn(1, "k") + " 10 1h COST 3": "[1 10 7 0 1080000]\n[3 10]\n[1 10 9 0 360000]\n",
 		"RL.CHECK " + memcluster.KeyOn(1, "k") + " COST 3":       "[1 10 7 0 1080000 \"ten\" 1 10 3600000 0]\n[3 10]\n[1 10 9 0 360000 \"ten\" 1 10 3600000 0]\n",
 	} {
-		pair := memcluster.NewPair(t, policy.OnErrorLocal, func(i int, cfg *commands.Config) {
+		pair := memcluster.NewPair(t, policy.OnErrorLocal, func(i int, cfg *memcluster.Config) {
 			if i == 0 {
 				cfg.Ownership = gainingOwner{cfg.Ownership, map[uint16]bool{}}
 			}
@@ -53,7 +53,7 @@ func TestSlotArrivesInPipeline(t *testing.T) {
 
 // leavingOwner loses its slots as soon as a request is forwarded.
 type leavingOwner struct {
-	commands.Ownership
+	decide.Ownership
 	pair *memcluster.Cluster
 }
 
@@ -69,8 +69,8 @@ func TestRepliesAreSentBeforeHandoverWait(t *testing.T) {
 		{"MULTI\r\n" + here + "\r\n" + moves + "\r\n" + moves + "\r\nEXEC", "OK\nQUEUED\nQUEUED\nQUEUED\n[[1 10 9 0 360000] [1 10 9 0 360000] [1 10 8 0 720000]]\n"},
 	} {
 		var owner leavingOwner
-		pair := memcluster.NewPair(t, policy.OnErrorClosed, func(i int, cfg *commands.Config) {
-			cfg.Sharing.Moves = func(slot uint16) bool { return slot%2 == 1 }
+		pair := memcluster.NewPair(t, policy.OnErrorClosed, func(i int, cfg *memcluster.Config) {
+			cfg.Forwarding.InHandover = func(slot uint16) bool { return slot%2 == 1 }
 			if i == 0 {
 				owner.Ownership, cfg.Ownership = cfg.Ownership, &owner
 			}

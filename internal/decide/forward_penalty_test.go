@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/memcluster"
@@ -24,14 +24,14 @@ func TestReleaseThroughAnotherNode(t *testing.T) {
 	pair.Expect(0, reset, "2\n")
 	pair.Expect(0, check, "[1 ")
 
-	pair.Down[1] = commands.ErrNotAsked
+	pair.Down[1] = decide.ErrNotExecuted
 	pair.Expect(0, reset, "(error) TRYAGAIN")
 	pair.Down[1] = errors.New("no answer")
 	pair.Expect(0, reset, "(error) ERR outcome unknown: the client's owner did not confirm the reset")
 	pair.Down[1] = nil
 	pair.BeforeExecute = func(request []byte) []byte {
-		if request[0] == owner.AppendRequest(nil, &owner.Reset{}, owner.CodesLevel)[0] {
-			pair.Down[1] = commands.ErrNotAsked // for the later requests
+		if request[0] == owner.AppendRequest(nil, &owner.Reset{})[0] {
+			pair.Down[1] = decide.ErrNotExecuted // for the later requests
 		}
 		return request
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
@@ -36,7 +36,7 @@ func TestEndHasNoFallback(t *testing.T) {
 		pair.Nodes[0].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 10s")
 		for _, call := range []string{"RL.ALLOW " + key + " 10 10s", "RL.CHECK " + key} {
 			pair.Expect(0, call+" COST 8 ID a", "[1 10 2 ")
-			for _, pair.Down[1] = range []error{commands.ErrNotAsked, errors.New("no answer")} {
+			for _, pair.Down[1] = range []error{decide.ErrNotExecuted, errors.New("no answer")} {
 				pair.Expect(0, call+" COST 3 ID a END", "(error) ERR outcome unknown")
 			}
 			pair.Down[1] = nil
@@ -49,7 +49,7 @@ func TestEndHasNoFallback(t *testing.T) {
 // concurrency limit. END frees the request's units in that share, although it returns an error.
 func TestConcurrencyFallback(t *testing.T) {
 	pair := memcluster.NewPair(t, policy.OnErrorLocal)
-	pair.Down[1] = commands.ErrNotAsked
+	pair.Down[1] = decide.ErrNotExecuted
 	call := "RL.ALLOW " + memcluster.KeyOn(1, "k") + " 2 1m ALGO concurrency ID "
 	pair.Expect(0, call+"a", "[1 1 0 0 60000]")
 	pair.Expect(0, call+"b", "[0 1 0 1000 60000]")

@@ -1,7 +1,6 @@
 package decide_test
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"runtime"
@@ -9,7 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/tests/memcluster"
@@ -53,7 +53,7 @@ func TestOwnerUnavailable(t *testing.T) {
 		policy.OnErrorError:  {"(error) TRYAGAIN", "(error) TRYAGAIN", "(error) TRYAGAIN"},
 	} {
 		pair := memcluster.NewPair(t, how)
-		pair.Down[1] = fmt.Errorf("%w: it is off", commands.ErrNotAsked)
+		pair.Down[1] = fmt.Errorf("%w: it is off", decide.ErrNotExecuted)
 		line := "RL.ALLOW " + key + " 10 1h"
 		if how == policy.OnErrorLocal {
 			line = "RL.ALLOW " + key + " 10 1h 4"
@@ -113,9 +113,9 @@ func TestCheckOverTwoOwners(t *testing.T) {
 // RL.CHECK retries while a bucket's slot is moving to another node, and charges nothing twice. Only
 // after 50 retries does it use the fallback decision for an unavailable owner.
 func TestCheckWhileASlotMoves(t *testing.T) {
-	moves, pauses, until := fmt.Errorf("%w: this node does not serve the slot", commands.ErrNotAsked), 0, 3
+	moves, pauses, until := fmt.Errorf("%w: %w", decide.ErrNotExecuted, owner.ErrNotOwner), 0, 3
 	var pair *memcluster.Cluster
-	pair = memcluster.NewPair(t, policy.OnErrorOpen, func(_ int, cfg *commands.Config) {
+	pair = memcluster.NewPair(t, policy.OnErrorOpen, func(_ int, cfg *memcluster.Config) {
 		cfg.After = func(_ int64, do func()) {
 			if pauses++; pauses >= until {
 				pair.Down[1] = nil
@@ -158,7 +158,7 @@ func TestCheckWhileASlotMoves(t *testing.T) {
 // lateOwner owns no slot on the first Serve call and all slots afterwards, as at the end of a
 // handover.
 type lateOwner struct {
-	commands.Ownership
+	decide.Ownership
 
 	calls *int
 }
@@ -173,7 +173,7 @@ func (lateOwner) Holds(uint16, uint64) bool { return true }
 // If this node gains a slot during a check, it decides locally and uses no fallback.
 func TestCheckWhileASlotArrives(t *testing.T) {
 	asked := 0
-	pair := memcluster.NewPair(t, policy.OnErrorOpen, func(_ int, cfg *commands.Config) {
+	pair := memcluster.NewPair(t, policy.OnErrorOpen, func(_ int, cfg *memcluster.Config) {
 		cfg.Ownership = lateOwner{cfg.Ownership, &asked}
 	})
 	pair.Nodes[0].MustSend("RL.POLICY.SET mine LIMIT 5 WINDOW 1h")
@@ -268,7 +268,7 @@ func TestExplainOverOwners(t *testing.T) {
 	}
 	pair.Expect(0, "RL.CHECK "+client+" COST 3", "[1 5 0 ")
 	explained(0, "[0 5 0 720000 3600000]", "[1 7 1 0 3085715]")
-	for _, cause := range []error{errors.New("no answer"), fmt.Errorf("%w: it is off", commands.ErrNotAsked)} {
+	for _, cause := range []error{errors.New("no answer"), fmt.Errorf("%w: it is off", decide.ErrNotExecuted)} {
 		pair.Down[1] = cause
 		if got := pair.Nodes[0].Send("RL.EXPLAIN " + client); !strings.Contains(got, `"decision" (nil) "shadow"`) {
 			t.Errorf("%v: %s", cause, got)
@@ -315,8 +315,8 @@ func TestPipelineOverOwners(t *testing.T) {
 // An owner executes decisions and reads for a gateway, but refuses to reset or delete keys.
 func TestGatewaysOnlyDecideAndRead(t *testing.T) {
 	const gateway = 2
-	pair := memcluster.New(t, memcluster.Options{Members: 2, Gateways: 1, OnError: policy.OnErrorLocal, Configure: func(_ int, cfg *commands.Config) {
-		cfg.Sharing.Gateway = false // or the gateway itself would refuse
+	pair := memcluster.New(t, memcluster.Options{Members: 2, Gateways: 1, OnError: policy.OnErrorLocal, Configure: func(_ int, cfg *memcluster.Config) {
+		cfg.Commands.Gateway = false // or the gateway itself would refuse
 	}})
 	key := memcluster.KeyOn(1, "k")
 	pair.Expect(gateway, "RL.ALLOW "+key+" 5 1h", "[1 5 4")
@@ -329,31 +329,15 @@ func TestGatewaysOnlyDecideAndRead(t *testing.T) {
 	pair.Expect(1, "RL.ALLOW "+key+" 5 1h", "[1 5 3")
 }
 
-// An owner refuses a forwarded command if the sender checked a different ACL category than the
-// owner's table requires, even if the sender is a member.
-func TestOwnerChecksCategory(t *testing.T) {
-	pair := memcluster.NewPair(t, policy.OnErrorLocal)
-	pair.Older = true
-	key := memcluster.KeyOn(1, "k")
-	pair.Expect(0, "RL.ALLOW "+key+" 5 1h", "[1 5 4")
-	pair.BeforeExecute = func(request []byte) []byte {
-		return bytes.Replace(request, []byte("\x05admin"), []byte("\x04read"), 1)
-	}
-	pair.Expect(0, "RL.RESET "+key, "(error) TRYAGAIN")
-	pair.Expect(0, "EXISTS "+key, "1")
-	pair.BeforeExecute = nil
-	pair.Expect(0, "RL.RESET "+key, "1")
-}
-
 // losingOwner loses each slot between the decision and the reply.
-type losingOwner struct{ commands.Ownership }
+type losingOwner struct{ decide.Ownership }
 
 func (losingOwner) Holds(uint16, uint64) bool { return false }
 
 // If the slot is lost before the reply is sent, the decision gets the policy's or the server's
 // fallback. It is not retried on another node.
 func TestSlotLostAfterDecision(t *testing.T) {
-	pair := memcluster.NewPair(t, policy.OnErrorClosed, func(_ int, cfg *commands.Config) {
+	pair := memcluster.NewPair(t, policy.OnErrorClosed, func(_ int, cfg *memcluster.Config) {
 		cfg.Ownership = losingOwner{cfg.Ownership}
 	})
 	key := memcluster.KeyOn(0, "k")
@@ -376,7 +360,7 @@ func TestSlotLostAfterDecision(t *testing.T) {
 func TestEmptyCallNeedsNoLease(t *testing.T) {
 	pair := memcluster.NewPair(t, policy.OnErrorError)
 	pair.Nodes[1].Ownership.NoLease = true
-	if !pair.Nodes[1].Dispatcher.Answering(true, 1, pair.Now()).Holds() {
+	if !pair.Nodes[1].BeginForwarded(true, 1, pair.Now()).Holds() {
 		t.Error("Holds() = false for a call that executed nothing")
 	}
 }

@@ -58,7 +58,7 @@ func (r *ownerRequest) giveBack() {
 		if units == 0 && r.req.ID == 0 {
 			continue
 		}
-		if r.local && r.hasTakeID() && r.e.Serves(bucket.Slot) && r.e.cfg.PolicyBuckets.GiveBack(r.id, bucket.Slot, bucket.Key, r.sent) {
+		if r.local && r.hasTakeID() && r.e.Serves(bucket.Slot) && r.e.cfg.Store.GiveBack(r.id, bucket.Slot, bucket.Key, r.sent) {
 			r.e.counters.countGiveBack(GiveBackReturned, units)
 		} else if g := r.newGiveBack(i, units); g != nil {
 			g.undo()

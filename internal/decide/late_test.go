@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/base/late"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/policy"
@@ -91,9 +90,9 @@ func TestRefundMeetsAFailure(t *testing.T) {
 		failure      error
 		outcome      string
 	}{
-		{0, 3 * time.Second, commands.ErrNotAsked, "returned 3"},
-		{0, time.Minute, commands.ErrNotAsked, "lost 3"},
-		{day - 2*time.Second, 3 * time.Second, commands.ErrNotAsked, "lost 3"},
+		{0, 3 * time.Second, decide.ErrNotExecuted, "returned 3"},
+		{0, time.Minute, decide.ErrNotExecuted, "lost 3"},
+		{day - 2*time.Second, 3 * time.Second, decide.ErrNotExecuted, "lost 3"},
 		{0, time.Second, memcluster.ErrTimedOut, "unknown 3"},
 	} {
 		c := memcluster.NewPair(t, policy.OnErrorClosed)

@@ -1,10 +1,9 @@
 package decide_test
 
 import (
-	"bytes"
 	"testing"
 
-	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/memcluster"
@@ -30,7 +29,7 @@ func TestPauseHasNoFallback(t *testing.T) {
 	call := "RL.ALLOW " + memcluster.KeyOn(1, "k") + " 10 1s PAUSE 30s"
 	for _, mode := range []policy.OnError{policy.OnErrorOpen, policy.OnErrorClosed, policy.OnErrorLocal} {
 		pair := memcluster.NewPair(t, mode)
-		pair.Down[1] = commands.ErrNotAsked
+		pair.Down[1] = decide.ErrNotExecuted
 		pair.Expect(0, call, "(error) TRYAGAIN")
 		pair.Down[1] = memcluster.ErrTimedOut
 		pair.Expect(0, call, "(error) ERR outcome unknown")
@@ -51,15 +50,15 @@ func TestFallbackObeysAPause(t *testing.T) {
 
 	pair.Down[1] = nil
 	pair.Nodes[0].Send(call+" PAUSE 30s", "RL.RESET "+key)
-	pair.Down[1] = commands.ErrNotAsked
+	pair.Down[1] = decide.ErrNotExecuted
 	pair.Expect(0, call, "[1 ")
 }
 
 func TestOwnerDoesNotKnowPause(t *testing.T) {
 	pair := memcluster.NewPair(t, policy.OnErrorOpen)
-	pair.Older = true
-	pair.BeforeExecute = func(request []byte) []byte { return bytes.ReplaceAll(request, []byte("PAUSE"), []byte("OTHER")) }
-	pair.Expect(0, "RL.ALLOW "+memcluster.KeyOn(1, "k")+" 10 1s PAUSE 30s", "(error) ERR PAUSE needs rlserver 0.6.0")
+	pair.BeforeExecute = func(request []byte) []byte { return append([]byte{99}, request[1:]...) }
+	pair.Expect(0, "RL.ALLOW "+memcluster.KeyOn(1, "k")+" 10 1s PAUSE 30s",
+		"(error) TRYAGAIN the key's owner is unavailable: this node does not know the forwarded operation 99: upgrade")
 }
 
 // The time until a paused bucket is full says nothing about its available units.

@@ -111,7 +111,7 @@ func TestOwnerAppliesNewerPenalty(t *testing.T) {
 		view := n.policies[0].View()
 		shorter := view.Get("client").WithVersion(9)
 		shorter.Penalty = 5 * second
-		n.policies[1].Replace(view.Set(shorter))
+		n.policies[1].SetView(view.Set(shorter))
 		expectWait(t, n.Engine, about, oneUnit, 5000)
 	})
 }

@@ -12,11 +12,15 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// PolicyCount holds the counts of one policy. commands.PolicyCount documents the fields.
+// PolicyCount holds the counts of one policy since the node started, without peeks and requests with cost 0.
 type PolicyCount struct {
-	Name string
-
-	Decisions, Denied, Shadowed, ShadowDenied, Fallbacks, Exempted uint64
+	Name         string
+	Decisions    uint64 // requests that the policy decided
+	Denied       uint64 // requests that the policy denied, even if another scope denied too
+	Shadowed     uint64 // requests that the policy evaluated in shadow mode
+	ShadowDenied uint64 // requests that the policy would have denied, in shadow mode
+	Fallbacks    uint64 // requests that were decided without the bucket's owner
+	Exempted     uint64 // requests that the policy matched as an exemption
 }
 
 // maxCounted bounds the policies that have their own counters, because there can be a
@@ -158,9 +162,6 @@ func (p *policyCounts) counter(name string) *policyCounter {
 // PolicyCounts returns the counts of at most 10,000 existing policies (maxCounted),
 // sorted by name.
 func (e *Engine) PolicyCounts() []PolicyCount {
-	if e.cfg.Policies == nil {
-		return nil
-	}
 	view := e.cfg.Policies.View()
 	var all []PolicyCount
 	for i := range e.policyCounts.shards {

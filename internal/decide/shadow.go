@@ -28,7 +28,7 @@ func (p *Pipeline) evaluateShadows(k *check, result *Result, now int64) {
 		case rule.Blocks():
 			e.countShadow(rule, shareOrKey(&k.shadowBuckets[i]), true, now)
 		case local:
-			if _, err := p.access.Policies.DecideAll(k.shadowBuckets[i:i+1], req, now, p.check.one[:]); err == nil && !req.End {
+			if _, err := p.access.DecideAll(k.shadowBuckets[i:i+1], req, now, p.check.one[:]); err == nil && !req.End {
 				e.countShadow(rule, shareOrKey(&k.shadowBuckets[i]), isDenial(p.check.one[0]), now)
 			}
 		case e.cfg.Forwarding != nil:

@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/memcluster"
 )
 
 // shadowCounts returns how many requests the named shadow policy evaluated and denied on a node.
 func shadowCounts(w *memcluster.Node, name string) (asked, denied uint64) {
-	for _, c := range w.Dispatcher.PolicyCounts() {
+	for _, c := range w.PolicyCounts() {
 		if c.Name == name {
 			asked, denied = asked+c.Shadowed, denied+c.ShadowDenied
 		}
@@ -49,7 +49,7 @@ func TestShadowPoliciesRunOnOwner(t *testing.T) {
 	}
 	// An unavailable owner of the shadow policy's bucket does not affect the reply.
 	pair.Nodes[0].MustSend("RL.POLICY.SET tried LIMIT 3 WINDOW 1h MODE shadow PER -", "RL.POLICY.DEL loose")
-	for _, cause := range []error{errors.New("no answer"), commands.ErrNotAsked} {
+	for _, cause := range []error{errors.New("no answer"), decide.ErrNotExecuted} {
 		pair.Down = []error{cause, cause}
 		for node := range 2 {
 			pair.Expect(node, "RL.CHECK "+memcluster.KeyOn(node, "other"), "[1 5 ")
@@ -82,12 +82,12 @@ func TestShadowRequestsAreBounded(t *testing.T) {
 func TestPartialFallbackIsCounted(t *testing.T) {
 	pair := memcluster.NewPair(t, policy.OnErrorClosed)
 	pair.Nodes[0].MustSend("RL.POLICY.SET mine LIMIT 9 WINDOW 1h SCOPE mine", "RL.POLICY.SET all LIMIT 9 WINDOW 1h SCOPE all PER team")
-	pair.Down[1] = commands.ErrNotAsked
+	pair.Down[1] = decide.ErrNotExecuted
 	pair.Expect(0, "RL.CHECK "+memcluster.KeyOn(0, "client")+" ATTR team "+memcluster.KeyOn(1, "team"), "[0 9 0 100 100 ")
 	if n := numberAfter(pair.Nodes[0], "INFO ratelimit", "closed=", 0); n != 1 {
 		t.Errorf("%d fallbacks were counted, want 1", n)
 	}
-	for _, c := range pair.Nodes[0].Dispatcher.PolicyCounts() {
+	for _, c := range pair.Nodes[0].PolicyCounts() {
 		if (c.Fallbacks == 1) != (c.Name == "all") {
 			t.Errorf("%+v", c)
 		}

@@ -1,15 +1,10 @@
 package decide
 
-import "github.com/rlserver/rlserver/state"
-
 // Standalone is the Ownership of a node without a cluster, which owns every slot permanently.
 type Standalone struct{ Node string }
 
 // StandaloneVersion is the version of every slot, which would change only with the slot's owner.
 const StandaloneVersion = 1
-
-// Slot implements Ownership.
-func (Standalone) Slot(key []byte) uint16 { return state.Slot(key) }
 
 // Serve implements Ownership.
 func (Standalone) Serve(uint16) (version uint64, ok bool) { return StandaloneVersion, true }

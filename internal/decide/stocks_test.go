@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/request/stock"
 	"github.com/rlserver/rlserver/limit"
@@ -219,7 +218,7 @@ func TestStockKeepsTheUnitsOfAFailedRequest(t *testing.T) {
 	c.Nodes[0].MustSend("RL.POLICY.SET rate LIMIT 1000 WINDOW 1h ONERROR error")
 	alice := memcluster.KeyOn(1-c.owner, "alice")
 	c.fillStock(c.gateways[0], alice)
-	c.Down[1-c.owner] = commands.ErrNotAsked
+	c.Down[1-c.owner] = decide.ErrNotExecuted
 	c.Expect(2, "RL.CHECK "+alice, "(error) ")
 	if c.settle(); c.unused() != 0 {
 		t.Errorf("%d units have not returned", c.unused())
@@ -286,13 +285,12 @@ func TestStockNeverMeetsAQuota(t *testing.T) {
 	for _, inFlight := range []string{"prefetch", "return"} {
 		t.Run(inFlight, func(t *testing.T) {
 			behind := &memcluster.Policies{}
-			c := newStockCluster(t, memcluster.Options{Configure: func(node int, cfg *commands.Config) {
+			c := newStockCluster(t, memcluster.Options{Configure: func(node int, cfg *memcluster.Config) {
 				if node == 2 {
 					cfg.Policies = behind
 				}
 			}}, slowBucket)
-			view, _ := c.Nodes[0].Policies()
-			behind.Replace(view)
+			behind.SetView(c.Nodes[0].Policies())
 			held := c.fillStock(c.gateways[0], "alice")
 			for ; inFlight == "prefetch" && held > 0; held-- {
 				c.check(c.gateways[0], "alice")

@@ -4,7 +4,6 @@ import (
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/slotstore"
-	"github.com/rlserver/rlserver/state"
 )
 
 // standaloneOwnership is decide.Standalone for a node whose buckets come from the disk.
@@ -24,17 +23,11 @@ func (o standaloneOwnership) Serve(slot uint16) (version uint64, ok bool) {
 // cluster has assigned to it.
 type clusterOwnership struct{ *cluster.Node }
 
-// Slot implements decide.Ownership. It returns the hash slot of key.
-func (clusterOwnership) Slot(key []byte) uint16 { return state.Slot(key) }
-
 // Owner implements decide.Ownership. It returns the name of the member that owns slot.
 func (o clusterOwnership) Owner(slot uint16) string { return o.Node.Owner(slot).Name }
 
 // gatewayOwnership implements decide.Ownership for a gateway, which owns no slot.
 type gatewayOwnership struct{ *cluster.Gateway }
-
-// Slot implements decide.Ownership. It returns the hash slot of key.
-func (gatewayOwnership) Slot(key []byte) uint16 { return state.Slot(key) }
 
 // MayAnswer implements decide.Ownership. It returns false, because a gateway owns no slots.
 func (gatewayOwnership) MayAnswer() bool { return false }

@@ -17,7 +17,7 @@ import (
 const (
 	OpDecide byte = 1
 
-	// Only Envoy domains and stocks use these two, so every member of such a cluster knows them.
+	// Only Envoy domains and stocks use these two.
 	OpOverdraw byte = 5 // one fixed window, charged even beyond its limit
 	OpSubtract byte = 6 // one bucket, with the units to refund as the cost
 )
@@ -43,7 +43,7 @@ const (
 	bucketCost
 	bucketCalendar
 	bucketPenalty
-	bucketTrial // only with bucketPenalty, because older nodes know neither
+	bucketTrial // only with bucketPenalty
 	bucketShare
 	bucketFlagsEnd
 )
@@ -149,8 +149,7 @@ func endOfMessage(r *wire.Reader) error {
 	return nil
 }
 
-// IsEarly reports whether w is a peek that lets the owner charge early. To an owner before 0.5.0, it is a
-// plain peek. No sender before 0.5.0 gives a peek a TakeID.
+// IsEarly reports whether w is a peek that lets the owner charge early.
 func (w *Message) IsEarly() bool { return w.Request.Peek && w.ID.By != 0 }
 
 // IsHit reports whether w is a valid request for OpOverdraw or OpSubtract.

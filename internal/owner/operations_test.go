@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/account"
@@ -34,7 +35,6 @@ func examples() []example {
 		{&scan, "070700000170", "08000007016b0000058094ebdc0305"},
 		{&Charge{Section: snapshot.Slot{Slot: 7}}, "08524c534e41500101030000007fe12295020607000000000050cf71ed", ""},
 		{&ScanPrevious{scan}, "090700000170", "08000007016b0000058094ebdc0305"},
-		{&Previous{Bucket: key, Window: state.Window{Start: 1, End: 2, Limit: 5, Used: 3}}, "0a07016b", "01020503"},
 		{&Bill{Bucket: key, Bill: account.Bill{Ended: ended}}, "0b07016b", "000000000000000000010203000000000000000000"},
 		{&Refund{Bucket: key, Units: 2, Found: true, Returned: 1, Remaining: 5}, "0c07016b000002", "01020a"},
 		{&Reset{Bucket: tagged, Changed: true}, "0d07000100030423372d30", "01"},
@@ -53,19 +53,19 @@ func replyOf(op Operation) []byte {
 func TestOperationBytes(t *testing.T) {
 	hasExample := map[byte]bool{}
 	for _, e := range examples() {
-		request, reply := AppendRequest(nil, e.op, release070), replyOf(e.op)
+		request, reply := AppendRequest(nil, e.op), replyOf(e.op)
 		if hex.EncodeToString(request) != e.request || hex.EncodeToString(reply) != e.reply {
 			t.Errorf(`%T is "%x", "%x"`, e.op, request, reply)
 		}
 		hasExample[request[0]] = true
 		read := operationOf(request[0])
-		if fmt.Sprintf("%T", read) != fmt.Sprintf("%T", e.op) || IsDecision(request[0]) || IsCommand(request) {
+		if fmt.Sprintf("%T", read) != fmt.Sprintf("%T", e.op) || IsDecision(request[0]) {
 			t.Fatalf("%T is missing in operationOf, or its code %d is taken", e.op, request[0])
 		}
 		if err := errors.Join(decode(request[1:], read.request, 0), ReadReply(read, reply)); err != nil {
 			t.Errorf("%T: %v", e.op, err)
 		}
-		if again := AppendRequest(nil, read, release070); string(again) != string(request) || string(replyOf(read)) != string(reply) {
+		if again := AppendRequest(nil, read); string(again) != string(request) || string(replyOf(read)) != string(reply) {
 			t.Errorf("%T is decoded as %+v", e.op, read)
 		}
 	}
@@ -79,7 +79,7 @@ func TestOperationBytes(t *testing.T) {
 // FuzzOperations checks that whatever decodes, as a request or as a reply, can be encoded and decoded again.
 func FuzzOperations(f *testing.F) {
 	for _, e := range examples() {
-		request := AppendRequest(nil, e.op, release070)
+		request := AppendRequest(nil, e.op)
 		f.Add(request[0], request[1:])
 		f.Add(request[0], replyOf(e.op))
 	}
@@ -89,7 +89,7 @@ func FuzzOperations(f *testing.F) {
 			return
 		}
 		if decode(b, op.request, 0) == nil {
-			if err := decode(AppendRequest(nil, op, release070)[1:], operationOf(code).request, 0); err != nil {
+			if err := decode(AppendRequest(nil, op)[1:], operationOf(code).request, 0); err != nil {
 				t.Errorf("request %x of %T: %v", b, op, err)
 			}
 		}
@@ -98,11 +98,10 @@ func FuzzOperations(f *testing.F) {
 				t.Errorf("reply %x of %T: %v", b, op, err)
 			}
 		}
-		_ = readText(operationOf(code), string(b)) // it must not panic
 	})
 }
 
-// A code counts, whatever the words say. Only an error without one is known by its words.
+// A code counts, whatever the words say.
 func TestCodesOutrankWords(t *testing.T) {
 	for _, err := range []error{ErrNotOwner, ErrMalformed, state.ErrNoRoom} {
 		code := CodeOf(err)
@@ -113,13 +112,16 @@ func TestCodesOutrankWords(t *testing.T) {
 			t.Errorf("the words %q have replaced the code by %d", err, got)
 		}
 	}
-	for text, want := range map[string]Code{
-		"node a: this node does not serve the slot":                                          NotOwner,
-		"node a: cannot decode the forwarded request: upgrade this node or the sending node": Unknown,
-		"node a: it has no lease now":                                                        Other,
-	} {
-		if got := CodeOf(errors.New(text)); got != want {
-			t.Errorf("%q has the code %d, want %d", text, got, want)
+}
+
+// A sender learns which operation its owner lacks, and what to do. The codes 3 and 10 are retired.
+func TestUnknownOperation(t *testing.T) {
+	for _, code := range []byte{0, 3, 10, 99} {
+		_, err := new(Store).Execute(nil, []byte{code, 7, 1, 'k'}, true, 0)
+		arrived := ReadRefusal(AppendRefusal(nil, err))
+		want := fmt.Sprintf("this node does not know the forwarded operation %d: upgrade all nodes", code)
+		if CodeOf(arrived) != Unknown || !strings.HasPrefix(arrived.Error(), want) {
+			t.Errorf("got %q with the code %d, want %q", arrived, CodeOf(arrived), want)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state"
 )
 
 // Other forwarded requests wait behind a scan, so it ends after scanWork steps. A step is a slot, an
@@ -51,8 +52,8 @@ func ParseCursor(text string) (at Cursor, ok bool) {
 	return at, ok && !at.Done()
 }
 
-// slotWalk is a method of PolicyScanner.
-type slotWalk func(PolicyScanner, uint16, uint64, []byte, int64, func([]byte, limit.Spec)) (uint64, bool, int)
+// slotWalk is state.Store.ScanPolicies or ScanPrevious.
+type slotWalk func(*state.Store, uint16, uint64, []byte, int64, func([]byte, limit.Spec)) (uint64, bool, int)
 
 // scan continues through the following slots while this node serves them. It stops
 // within a slot only if that slot alone is too much work, so that most slots can move between two calls.
@@ -60,9 +61,6 @@ type slotWalk func(PolicyScanner, uint16, uint64, []byte, int64, func([]byte, li
 // It does not go on from slots with a copy into one without. The asker must find that slot's owner itself, so
 // it cannot read the slot without knowing of its takeover.
 func (s *Store) scan(o *Scan, walk slotWalk, now int64) error {
-	if s.Scanner == nil {
-		return ErrMalformed
-	}
 	if err := s.Loaded(); err != nil {
 		return err
 	}
@@ -93,7 +91,7 @@ func (s *Store) scanSlot(o *Scan, walk slotWalk, keys *[]byte, now int64) (steps
 		steps += len(key) / scanStepBytes
 	}
 	for steps < scanWork {
-		next, more, examined := walk(s.Scanner, slot, pos, o.Prefix, now, add)
+		next, more, examined := walk(s.All, slot, pos, o.Prefix, now, add)
 		steps += examined
 		s.Background.Check()
 		if !more {

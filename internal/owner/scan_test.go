@@ -3,21 +3,19 @@ package owner
 import (
 	"testing"
 
-	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/state"
 )
-
-type emptyScanner struct{ PolicyScanner }
-
-func (emptyScanner) ScanPolicies(uint16, uint64, []byte, int64, func([]byte, limit.Spec)) (next uint64, more bool, examined int) {
-	return 0, false, 0
-}
 
 // An asker that does not know of a takeover yet must not get the slots that it has left without a copy.
 func TestScanEndsBeforeASlotWithoutACopy(t *testing.T) {
+	store, err := state.New(state.Config{Hash: func([]byte) uint64 { return 0 }, Rand: func() uint64 { return 0 }})
+	if err != nil {
+		t.Fatal(err)
+	}
 	s := Store{
 		UseSlot: func(uint16) bool { return true },
 		Node: &Node{
-			Scanner: emptyScanner{}, Loaded: func() error { return nil },
+			All: store, Loaded: func() error { return nil },
 			LacksCopy: func(slot uint16) bool { return slot >= 100 && slot < 200 },
 		},
 	}

@@ -15,8 +15,7 @@ import (
 // The wording of an error may change, so the product must go by its type or its code.
 func TestNothingReadsTheWordsOfAnError(t *testing.T) {
 	allowed := map[string]string{
-		"internal/owner/older.go": "the errors of nodes before 0.7.0 have no codes",
-		"client/errors.go":        "it reads a RESP error, which is a line of text in every release",
+		"client/errors.go": "it reads a RESP error, which is a line of text in every release",
 
 		"internal/base/yamldoc/parse.go":     "the YAML library has the line only in its text",
 		"internal/config/sources.go":         "package flag has no values for its errors",

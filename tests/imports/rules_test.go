@@ -47,7 +47,7 @@ func restrictions() []restriction {
 		{
 			imports: []string{module + "/internal"},
 			but:     []string{module + "/internal/testing/servertest"},
-			not:     []string{"tests/ports", "tests/upgrade"},
+			not:     []string{"tests/upgrade"},
 			tests:   true,
 			why:     "it stands for a program outside this module",
 		},

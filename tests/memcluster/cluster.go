@@ -9,12 +9,8 @@ import (
 
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/entrance/acl"
 	"github.com/rlserver/rlserver/internal/ops/buckets"
-	"github.com/rlserver/rlserver/internal/owner"
-	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
-	"github.com/rlserver/rlserver/raftfsm"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/state"
 )
@@ -28,7 +24,7 @@ type Options struct {
 	OnError  policy.OnError
 	Clock    Clock // nil selects a ManualClock
 	// Configure may change the configuration of each node before it starts.
-	Configure func(node int, cfg *commands.Config)
+	Configure func(node int, cfg *Config)
 }
 
 // Cluster is a set of nodes that share their policies, a clock and a network. Its fields may be changed
@@ -46,9 +42,8 @@ type Cluster struct {
 	// the reply returns. Either may be nil.
 	BeforeExecute func(request []byte) []byte
 	AfterExecute  func()
-	// Older makes the nodes speak as they do while a member runs a release before 0.7.0: without error codes, and
-	// with RESP commands for some operations.
-	Older     bool
+	// Refuse may be nil. If it returns an error, the owner refuses the request with that error.
+	Refuse    func(request []byte, now int64) error
 	Forwarded atomic.Int64 // the number of requests that nodes have sent
 
 	options Options
@@ -99,9 +94,9 @@ func New(tb testing.TB, o Options) *Cluster {
 
 // NewPair starts two members: node 0 owns the even slots, and node 1 the odd ones. Each function in
 // configure acts as Options.Configure.
-func NewPair(tb testing.TB, onError policy.OnError, configure ...func(node int, cfg *commands.Config)) *Cluster {
+func NewPair(tb testing.TB, onError policy.OnError, configure ...func(node int, cfg *Config)) *Cluster {
 	tb.Helper()
-	return New(tb, Options{Members: 2, OnError: onError, Configure: func(node int, cfg *commands.Config) {
+	return New(tb, Options{Members: 2, OnError: onError, Configure: func(node int, cfg *Config) {
 		for _, change := range configure {
 			change(node, cfg)
 		}
@@ -121,48 +116,21 @@ func (c *Cluster) Restart() {
 		if c.options.Configure != nil {
 			c.options.Configure(n.index, &cfg)
 		}
-		var err error
-		if n.Dispatcher, err = commands.New(cfg); err != nil {
-			n.tb.Fatal(err)
-		}
-		n.Engine = n.Dispatcher.Engine() //nolint:staticcheck // one Config describes the engine and the dispatcher
-		n.Service = buckets.New(n.Engine, nil)
-		if forwarding := n.Config().Forwarding; forwarding != nil {
-			forwarding.Level = c.level
-		}
+		n.Engine, n.Service, n.Dispatcher = cfg.Build()
 		n.Session = n.Connect(1)
 	}
 }
 
-func (c *Cluster) level() uint64 {
-	if c.Older {
-		return owner.CodesLevel - 1
-	}
-	return raftfsm.BuildLevel
-}
-
-func (n *Node) config(policies *Policies) commands.Config {
-	o, users := &n.cluster.options, acl.OpenUsers(commands.ACLCommands())
-	cfg := commands.Config{
-		Buckets:       NewBuckets(n.Store),
-		PolicyBuckets: NewBuckets(n.Store),
-		Ownership:     n.Ownership,
-		Policies:      policies,
-		Records:       policies,
-		Server:        server{},
-		Users:         func() *acl.Users { return users },
-		Clock:         n.cluster.Now,
-		After:         n.cluster.After,
-		Bounds:        limit.DefaultBounds(),
-		MaxKey:        commands.DefaultMaxKey,
-	}
+func (n *Node) config(policies *Policies) Config {
+	o := &n.cluster.options
+	cfg := NewConfig(n.Store, policies, n.Ownership, n.cluster)
+	cfg.Commands.Gateway = n.index >= o.Members
 	if n.fallback != nil {
-		cfg.Sharing = &commands.Sharing{
-			Remote:   remote{n},
-			Fallback: NewBuckets(n.fallback),
-			Nodes:    func() int64 { return int64(o.Members) },
-			Gateway:  n.index >= o.Members,
-			OnError:  o.OnError,
+		cfg.Forwarding = &decide.Forwarding{
+			Forwarder:    remote{n},
+			OnError:      o.OnError,
+			FallbackKeys: n.fallback,
+			Nodes:        func() int64 { return int64(o.Members) },
 		}
 	}
 	return cfg
@@ -177,7 +145,7 @@ func KeyOn(member int, prefix string) string {
 	}
 }
 
-// Ownership implements commands.Ownership for one node.
+// Ownership implements decide.Ownership for one node.
 type Ownership struct {
 	Version uint64 // the version of every slot
 	NoLease bool
@@ -186,28 +154,19 @@ type Ownership struct {
 	names []string // of the members
 }
 
-// Slot implements commands.Ownership.
-func (*Ownership) Slot(key []byte) uint16 { return state.Slot(key) }
-
-// Serve implements commands.Ownership.
+// Serve implements decide.Ownership.
 func (o *Ownership) Serve(slot uint16) (version uint64, ok bool) {
 	return o.Version, int(slot)%len(o.names) == o.index
 }
 
-// MayAnswer implements commands.Ownership.
+// MayAnswer implements decide.Ownership.
 func (o *Ownership) MayAnswer() bool { return !o.NoLease }
 
-// Holds implements commands.Ownership.
+// Holds implements decide.Ownership.
 func (o *Ownership) Holds(slot uint16, version uint64) bool {
 	current, ok := o.Serve(slot)
 	return ok && version == current
 }
 
-// Owner implements commands.Ownership.
+// Owner implements decide.Ownership.
 func (o *Ownership) Owner(slot uint16) string { return o.names[int(slot)%len(o.names)] }
-
-// server has no connections or settings to show, and panics if a command asks for them.
-type server struct{ commands.Server }
-
-// Describe implements commands.Server.
-func (server) Describe() commands.ServerInfo { return commands.ServerInfo{} }

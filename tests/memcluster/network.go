@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/owner"
 )
 
@@ -18,7 +18,7 @@ type Message struct {
 	Request  []byte
 
 	cluster   *Cluster
-	questions commands.Questions
+	questions decide.Questions
 	index     int
 }
 
@@ -32,14 +32,15 @@ func (m *Message) Execute(now int64) ([]byte, error) {
 	if c.BeforeExecute != nil {
 		request = c.BeforeExecute(request)
 	}
-	call := c.Nodes[m.To].Dispatcher.Answering(m.From < c.options.Members, 1, now)
+	if c.Refuse != nil {
+		if err := c.Refuse(request, now); err != nil {
+			return nil, refused(err)
+		}
+	}
+	call := c.Nodes[m.To].BeginForwarded(m.From < c.options.Members, 1, now)
 	reply, err := call.Answer(nil, request)
 	if err != nil {
-		arrived := owner.ReadRefusal(owner.AppendRefusal(nil, err))
-		if c.Older {
-			arrived = errors.New(err.Error())
-		}
-		err = fmt.Errorf("%w: %w", commands.ErrNotAsked, arrived)
+		err = refused(err)
 	}
 	if !call.Holds() {
 		reply, err = nil, ErrTimedOut
@@ -48,6 +49,11 @@ func (m *Message) Execute(now int64) ([]byte, error) {
 		c.AfterExecute()
 	}
 	return reply, err
+}
+
+// refused returns what the sender gets of an owner's error.
+func refused(err error) error {
+	return fmt.Errorf("%w: %w", decide.ErrNotExecuted, owner.ReadRefusal(owner.AppendRefusal(nil, err)))
 }
 
 // Answer passes a reply or an error to the sender.
@@ -59,8 +65,8 @@ func (m *Message) Deliver() { m.Answer(m.Execute(m.cluster.Now())) }
 // remote connects a node to the network.
 type remote struct{ node *Node }
 
-// Ask implements commands.Remote.
-func (r remote) Ask(q commands.Questions) {
+// Ask implements decide.Forwarder.
+func (r remote) Ask(q decide.Questions) {
 	c := r.node.cluster
 	for i := range q.Len() {
 		slot, request := q.Question(i)

@@ -69,7 +69,6 @@ type testNode struct {
 	client   *grpc.ClientConn
 }
 
-func (*testNode) Slot(key []byte) uint16        { return state.Slot(key) }
 func (n *testNode) MayAnswer() bool             { return !n.noLease.Load() }
 func (*testNode) Holds(uint16, uint64) bool     { return true }
 func (*testNode) Owner(uint16) string           { return "other" }
@@ -117,7 +116,7 @@ func newTestNode(tb testing.TB, domains string) *testNode {
 	n.policies.Store(&policy.View{})
 	n.Server = New(Config{
 		Engine: decide.New(decide.Config{
-			Keys: store, PolicyBuckets: store, Ownership: ownership{n}, Policies: n, Bounds: limit.DefaultBounds(), MaxKey: 512,
+			Store: store, Ownership: ownership{n}, Policies: n, Bounds: limit.DefaultBounds(), MaxKey: 512,
 			Clock:      func() int64 { return time.Now().UnixNano() },
 			After:      func(delay int64, do func()) { time.AfterFunc(time.Duration(delay), do) },
 			Starting:   n.ready,

@@ -65,10 +65,7 @@ type needsCache struct {
 // warnOfMissingEntries logs the entries that the check of c lacks: those of every request once a minute,
 // and an optional one once, unless an earlier call had it.
 func (s *Server) warnOfMissingEntries(c *call) {
-	view, err := s.cfg.Engine.Policies()
-	if err != nil {
-		return
-	}
+	view := s.cfg.Engine.Policies()
 	if view.Records().Len() > 0 && !c.check.seen[envoyconfig.APIKey] && !c.domain.NamesAPIKey() {
 		s.warnOfUnnamedKey(c)
 	}

@@ -68,10 +68,7 @@ func noAddress(name, value string) error {
 
 // warnWithoutAddress logs, at most once a minute, that a policy needs the address that a request lacks.
 func (d *Decider) warnWithoutAddress(e Envelope) {
-	view, err := d.cfg.Engine.Policies()
-	if err != nil {
-		return
-	}
+	view := d.cfg.Engine.Policies()
 	rule := view.NeedingAddress()
 	if rule == nil {
 		return

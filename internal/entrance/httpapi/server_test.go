@@ -50,7 +50,6 @@ type testServer struct {
 	commandTimeout atomic.Int64
 }
 
-func (*testServer) Slot(key []byte) uint16      { return state.Slot(key) }
 func (*testServer) Serve(uint16) (uint64, bool) { return 1, true }
 func (*testServer) MayAnswer() bool             { return true }
 func (*testServer) Holds(uint16, uint64) bool   { return true }
@@ -94,8 +93,7 @@ func newTestServer(tb testing.TB) *testServer {
 	}
 	s.store = store
 	engine := decide.New(decide.Config{
-		Scanner: store,
-		Keys:    store, PolicyBuckets: store, Ownership: s, Policies: s, Bounds: limit.DefaultBounds(), MaxKey: 512,
+		Store: store, Ownership: s, Policies: s, Bounds: limit.DefaultBounds(), MaxKey: 512,
 		Clock: func() int64 { return 1e18 }, Starting: func() error { return s.starting },
 	})
 	s.Server = New(Config{

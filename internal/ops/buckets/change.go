@@ -16,7 +16,7 @@ func (s *Service) Refund(ctx context.Context, key []byte, units int64) (*owner.R
 		s.engine.CountError(err)
 		return nil, err
 	}
-	return s.refund(ctx, s.KeyBucket(key), units)
+	return s.refund(ctx, owner.OfKey(key), units)
 }
 
 // RefundPolicy is like Refund, for the bucket that the named policy charges for the request about.
@@ -49,7 +49,7 @@ func NoPause() limit.Request { return limit.Request{Cost: 1, Peek: true} }
 
 // NewPause returns the operation for a valid length above 0, which it rounds up to milliseconds.
 func (s *Service) NewPause(key []byte, spec limit.Spec, length int64) *owner.Pause {
-	op := &owner.Pause{Bucket: s.KeyBucket(key), Length: (length + millisecond - 1) / millisecond * millisecond}
+	op := &owner.Pause{Bucket: owner.OfKey(key), Length: (length + millisecond - 1) / millisecond * millisecond}
 	op.Ref.Spec = spec
 	return op
 }

@@ -93,7 +93,7 @@ func (s *Service) RuleBucket(domain *envoyconfig.Domain, name []byte, now int64)
 		if slot > owner.MaxSlot {
 			return owner.Bucket{}, decide.Errorf(decide.ErrInvalid, "the tag %s must begin with a slot from 0 to %d", tag[1], owner.MaxSlot)
 		}
-		bucket := policy.Ask{Slot: uint16(slot), Key: owner.FindTag(s.cfg.Scanner, uint16(slot), string(tag[1]), now)}
+		bucket := policy.Ask{Slot: uint16(slot), Key: owner.FindTag(s.cfg.Store, uint16(slot), string(tag[1]), now)}
 		return owner.Bucket{Name: tag[1], Rule: rule, Ref: bucket}, nil
 	}
 	entries, key, err := keyOfName(domain, string(name))

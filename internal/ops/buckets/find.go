@@ -7,19 +7,11 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// KeyBucket returns the bucket of a key of Allow.
-func (s *Service) KeyBucket(key []byte) owner.Bucket {
-	return owner.Bucket{Name: key, Ref: policy.Ask{Slot: s.cfg.Ownership.Slot(key), Key: key}}
-}
-
 // PolicyBucket returns the bucket that the policy with the given name charges for a request. It fails
 // with ErrInvalid if there is no such policy, if it has no buckets, or if about lacks one of its PER attributes.
 // It applies the client's record to about.
 func (s *Service) PolicyBucket(name []byte, about *policy.Request) (owner.Bucket, error) {
-	view, err := s.engine.Policies()
-	if err != nil {
-		return owner.Bucket{}, err
-	}
+	view := s.engine.Policies()
 	rule, err := ruleWithBuckets(view, name, about.Now)
 	if err != nil {
 		return owner.Bucket{}, err
@@ -76,15 +68,12 @@ func (s *Service) bucketNamed(name bucketname.Name) (owner.Bucket, error) {
 	}
 	now := s.cfg.Clock()
 	if name.Policy == "" {
-		return s.KeyBucket([]byte(name.Bucket)), decide.ValidateKey("key", []byte(name.Bucket), s.cfg.MaxKey)
+		return owner.OfKey([]byte(name.Bucket)), decide.ValidateKey("key", []byte(name.Bucket), s.cfg.MaxKey)
 	}
 	if domain := s.Domain([]byte(name.Policy)); domain != nil {
 		return s.RuleBucket(domain, []byte(name.Bucket), now)
 	}
-	view, err := s.engine.Policies()
-	if err != nil {
-		return owner.Bucket{}, err
-	}
+	view := s.engine.Policies()
 	rule, err := ruleWithBuckets(view, []byte(name.Policy), now)
 	if err != nil {
 		return owner.Bucket{}, err

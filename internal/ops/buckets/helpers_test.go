@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/tests/memcluster"
 )
 
@@ -21,6 +21,6 @@ func standalone(t *testing.T, clock memcluster.Clock) *memcluster.Cluster {
 }
 
 // losingOwner loses each slot between the reading and the reply.
-type losingOwner struct{ commands.Ownership }
+type losingOwner struct{ decide.Ownership }
 
 func (losingOwner) Holds(uint16, uint64) bool { return false }

@@ -49,7 +49,7 @@ func (s *Service) InspectBucket(ctx context.Context, name bucketname.Name) (buck
 
 // stateOf returns a State that says only whether b may stand for more units than it has.
 func (s *Service) stateOf(b *owner.Bucket, now int64) bucketname.State {
-	detoured := b.Rule != nil && s.cfg.Policies != nil && Detoured(s.cfg.Policies.View(), b.Ref.Key, now)
+	detoured := b.Rule != nil && Detoured(s.cfg.Policies.View(), b.Ref.Key, now)
 	return bucketname.State{Detoured: detoured, Awaited: s.cfg.LacksCopy(b.Ref.Slot)}
 }
 

@@ -52,10 +52,8 @@ func (s *Service) identify(about *policy.Request) (*policy.View, *policy.Request
 	if err != nil {
 		return nil, nil, err
 	}
-	view, err := s.engine.Policies()
-	if err == nil {
-		_, err = decide.Identify(view, about)
-	}
+	view := s.engine.Policies()
+	_, err = decide.Identify(view, about)
 	return view, about, err
 }
 

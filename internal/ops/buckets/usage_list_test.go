@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/memcluster"
@@ -156,7 +154,7 @@ func TestListUsageOmitsNoNode(t *testing.T) {
 		"slot 1 of node node-1: the key's owner is unavailable: no answer": func(c *memcluster.Cluster) { c.Down[1] = memcluster.ErrTimedOut },
 		"slot 0 of node node-0: this node lost":                            func(c *memcluster.Cluster) { c.Nodes[0].Ownership.NoLease = true },
 		"slot 1 of node node-1: the key's owner is unavailable":            func(c *memcluster.Cluster) { c.Nodes[1].Ownership.NoLease = true },
-		"node-1: it runs a release that cannot list usage": func(c *memcluster.Cluster) {
+		"this node does not know the forwarded operation 99": func(c *memcluster.Cluster) {
 			c.BeforeExecute = func(request []byte) []byte { return append([]byte{99}, request[1:]...) }
 		},
 	} {
@@ -166,7 +164,7 @@ func TestListUsageOmitsNoNode(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	loading := memcluster.NewPair(t, policy.OnErrorOpen, func(node int, cfg *commands.Config) {
+	loading := memcluster.NewPair(t, policy.OnErrorOpen, func(node int, cfg *memcluster.Config) {
 		if node == 1 {
 			cfg.Loading = func() error { return errors.New("still loading") }
 		}
@@ -213,10 +211,9 @@ func FuzzScan(f *testing.F) {
 				t.Errorf("cursor %q: %v", cursor, err)
 			}
 		}
-		var call decide.ForwardedCall
-		c.Nodes[1].BeginForwarded(&call, true, 1, c.Now())
+		call := c.Nodes[1].BeginForwarded(true, 1, c.Now())
 		for _, op := range []byte{7, 9, 10, 11, 12, 13, 14} {
-			if reply, err := call.Execute(nil, append([]byte{op}, b...)); (err == nil) == (len(reply) == 0) {
+			if reply, err := call.Answer(nil, append([]byte{op}, b...)); (err == nil) == (len(reply) == 0) {
 				t.Errorf("request %x: %x, %v", b, reply, err)
 			}
 		}

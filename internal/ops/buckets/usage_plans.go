@@ -25,10 +25,7 @@ func (s *Service) plansOf(name string) (*plans, error) {
 	if err := s.engine.Ready(); err != nil { // a starting node may not know all policies yet
 		return nil, err
 	}
-	view, err := s.engine.Policies()
-	if err != nil {
-		return nil, err
-	}
+	view := s.engine.Policies()
 	now, bucket, quoted := s.cfg.Clock(), name, decide.Quote([]byte(name))
 	named := view.Active(name, now)
 	if named != nil {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -125,7 +124,7 @@ func TestUsageDuringAPenaltyAndAfterALoss(t *testing.T) {
 func TestUsageNeverGuesses(t *testing.T) {
 	c := usageCluster(t, "RL.POLICY.SET p LIMIT 10 WINDOW 1h")
 	c.Down[1] = memcluster.ErrTimedOut
-	losing := memcluster.NewPair(t, policy.OnErrorOpen, func(_ int, cfg *commands.Config) {
+	losing := memcluster.NewPair(t, policy.OnErrorOpen, func(_ int, cfg *memcluster.Config) {
 		cfg.Ownership = losingOwner{cfg.Ownership}
 	})
 	losing.Nodes[0].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1h")

@@ -4,8 +4,8 @@ package commands
 // concurrent use.
 //
 // Change, Move and Rebalance do not block. They call done once within a bounded time, from any
-// goroutine and possibly before they return. The error is a write error as described at [Policies],
-// or the reason why the change was refused.
+// goroutine and possibly before they return. The error wraps policy.ErrNotWritten or
+// policy.ErrOutcomeUnknown, or is the reason why the change was refused.
 type Cluster interface {
 	// Nodes returns the members, sorted by name.
 	Nodes() []NodeInfo
