@@ -36,9 +36,13 @@ func TestPreviousWindowInTransit(t *testing.T) {
 			t.Fatal(err)
 		}
 		store.Install(0, section.Records, now, 0)
-		want := state.Window{Start: begin, End: begin + day, Limit: 5, Used: 7}
-		if got := store.Previous(0, ended.Key, now); got != want {
-			t.Errorf("shifted by %s: got %+v, want %+v", shift, got, want)
+		got := store.Bill(0, ended.Key, now).Ended
+		if len(got) != 1 {
+			t.Fatalf("shifted by %s: got the windows %+v, want one", shift, got)
+		}
+		w := got[0]
+		if w.Start != begin || w.End != begin+day || w.Used != 7 || w.Terms.Included() != 5 || w.Terms.Overage() != 0 {
+			t.Errorf("shifted by %s: got %+v, want 7 of 5 units in the day from %d", shift, w, begin)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 const metered = month + " OVERAGE 500"
 
-func meteredUntilJanuary(used int64) Window {
+func meteredUntilJanuary(used int64) endedWindow {
 	w := untilJanuary(used)
 	w.Overage = 500
 	return w

@@ -419,6 +419,21 @@ func asksInSlots(n int) []Ask {
 }
 
 // DecideAll does not allocate for up to policy.MaxScopes buckets, whether it allows or denies.
+func TestHeldDecideAllDoesNotAllocate(t *testing.T) {
+	s, asks, out := newStore(t), asksInSlots(2), make([]limit.Decision, 2)
+	held := s.Hold([]uint16{asks[0].Slot, asks[1].Slot})
+	defer held.Release()
+	for n := 1; n <= len(asks); n++ {
+		if got := testing.AllocsPerRun(100, func() {
+			if allowed, err := held.DecideAll(asks[:n], take(1), start, out[:n]); !allowed || err != nil {
+				t.Fatal(allowed, err)
+			}
+		}); got != 0 {
+			t.Errorf("%d buckets: %v allocations", n, got)
+		}
+	}
+}
+
 func TestDecideAllDoesNotAllocate(t *testing.T) {
 	for n := 1; n <= policy.MaxScopes; n++ {
 		s, asks, out := newStore(t), asksInSlots(n), make([]limit.Decision, n)

@@ -6,18 +6,36 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
 )
 
-// The client of an owner starts on January 10, and has its billing date on the 20th.
-func untilJanuary(used int64) Window {
-	return Window{Start: january(20) - 31*day, End: january(20), Limit: 1000, Used: used}
+// endedWindow is a fixed window that has ended.
+type endedWindow struct {
+	Start, End int64
+	Limit      int64 // the included units, with any grant
+	Overage    int64
+	Used       int64
 }
 
-func (o *owner) lastWindow() Window { return o.Previous(0, o.ask().Key, o.now) }
+// previousOf returns the newest ended window of a bill. Its Used is 0 if there is none.
+func previousOf(bill account.Bill) endedWindow {
+	if len(bill.Ended) == 0 {
+		return endedWindow{}
+	}
+	w := bill.Ended[0]
+	return endedWindow{Start: w.Start, End: w.End, Limit: w.Terms.Included(), Overage: w.Terms.Overage(), Used: w.Used}
+}
+
+// The client of an owner starts on January 10, and has its billing date on the 20th.
+func untilJanuary(used int64) endedWindow {
+	return endedWindow{Start: january(20) - 31*day, End: january(20), Limit: 1000, Used: used}
+}
+
+func (o *owner) lastWindow() endedWindow { return previousOf(o.Bill(0, o.ask().Key, o.now)) }
 
 // expectPrevious checks the previous window, and that a scan finds it once.
-func (o *owner) expectPrevious(want Window) {
+func (o *owner) expectPrevious(want endedWindow) {
 	o.t.Helper()
 	var listed int64
 	o.ScanPrevious(0, 0, o.ask().Key, o.now, func([]byte, limit.Spec) { listed++ })
@@ -64,7 +82,7 @@ func TestPreviousWindowOutlasts(t *testing.T) {
 				o := newOwner(t, month+" ONLOSS "+onLoss)
 				o.wait(10*day - minute)
 				o.decideBy(o.view, limit.Request{ID: 1, Cost: 100})
-				o.expectPrevious(Window{})
+				o.expectPrevious(endedWindow{})
 				o.wait(2 * minute)
 				events[first](o)
 				for _, event := range events {
@@ -81,7 +99,7 @@ func TestPreviousWindowEndsWithTheNext(t *testing.T) {
 	for _, window := range []string{"1mo", "1y", "1d", "7d", "36h", "1d ZONE Europe/Berlin", "3mo ZONE America/New_York"} {
 		t.Run(window, func(t *testing.T) {
 			o := newOwner(t, "p WINDOW "+window)
-			var want Window
+			var want endedWindow
 			for i, used := range []int64{7, 1500, 3, 0, 0, 5, 0, 0} {
 				spec := o.ask().Spec
 				current := limit.Spent(spec, o.now)
@@ -91,8 +109,8 @@ func TestPreviousWindowEndsWithTheNext(t *testing.T) {
 				o.wait(end - 1 - o.now)
 				o.expectPrevious(want)
 				o.now++
-				if want = (Window{}); used > 0 {
-					want = Window{Start: limit.WindowStart(spec, current), End: end, Limit: 1000, Used: used}
+				if want = (endedWindow{}); used > 0 {
+					want = endedWindow{Start: limit.WindowStart(spec, current), End: end, Limit: 1000, Used: used}
 				}
 			}
 			if left := o.Stats().MemoryBytes; left != 0 {
@@ -109,7 +127,7 @@ func TestNewAnchorEndsTheWindowOfAnIdleClient(t *testing.T) {
 	o.record("pro", "2026-01-15T12:00")
 	o.wait(6 * day)
 	for range 2 {
-		o.expectPrevious(Window{Start: january(15) - 31*day, End: january(15), Limit: 1000, Used: 100})
+		o.expectPrevious(endedWindow{Start: january(15) - 31*day, End: january(15), Limit: 1000, Used: 100})
 		o.charge(1)
 	}
 }
@@ -186,7 +204,7 @@ func TestLossCountsAsTheLimitOfAStrictBucket(t *testing.T) {
 	o.Lose(0, o.now)
 	o.expectPrevious(untilJanuary(1000))
 	o.wait(31 * day)
-	o.expectPrevious(Window{}) // it was idle in the window of the second loss
+	o.expectPrevious(endedWindow{}) // it was idle in the window of the second loss
 }
 
 func TestEvictionOfAPreviousWindow(t *testing.T) {
@@ -207,7 +225,7 @@ func TestEvictionOfAPreviousWindow(t *testing.T) {
 		before := o.Stats()
 		o.SetMaxMemory(1)
 		o.Sweep(o.now, Slots)
-		o.expectPrevious(Window{})
+		o.expectPrevious(endedWindow{})
 		if got := o.Stats().EvictedNotFull - before.EvictedNotFull; got != before.PolicyKeys {
 			t.Errorf("%d of %d evictions were counted as losses", got, before.PolicyKeys)
 		}
@@ -271,7 +289,7 @@ func TestPreviousWindowOutlastsTwoRestarts(t *testing.T) {
 	for range 2 {
 		restarted := newStore(t, func(c *Config) { c.Collect = ForDisk })
 		restarted.Install(0, journal, o.now, ForDisk)
-		if got := restarted.Previous(0, o.ask().Key, o.now).Used; got != 100 {
+		if got := previousOf(restarted.Bill(0, o.ask().Key, o.now)).Used; got != 100 {
 			t.Fatalf("the previous window has %d units, want 100", got)
 		}
 		restarted.Changed(ForDisk, 0, o.now, func(_ int64, records []Record) {

@@ -129,7 +129,7 @@ func TestAllEntriesOfACustomerOutlastAFlood(t *testing.T) {
 		s.flood("years")
 		for i := range clients {
 			a := s.bucket("month", fmt.Sprint("customer", i), "")
-			if got := s.Previous(a.Slot, a.Key, s.now).Used; got != int64(10+i) {
+			if got := previousOf(s.Bill(a.Slot, a.Key, s.now)).Used; got != int64(10+i) {
 				t.Fatalf("customer %d has %d units in its previous window", i, got)
 			}
 		}

@@ -53,8 +53,8 @@ func (o *owner) passDate() {
 
 func (o *owner) bill() account.Bill { return o.Bill(home, o.ask().Key, o.now) }
 
-func meteredUntilJanuary(used int64) state.Window {
-	return state.Window{Start: january(20) - 31*day, End: january(20), Limit: 1000, Overage: 500, Used: used}
+func meteredUntilJanuary(used int64) endedWindow {
+	return endedWindow{Start: january(20) - 31*day, End: january(20), Limit: 1000, Overage: 500, Used: used}
 }
 
 func describeBill(t account.Terms, used int64) string {

@@ -259,10 +259,27 @@ func (o *owner) restoreAll(records []state.Record, options state.RestoreOptions)
 	}
 }
 
-func (o *owner) lastWindow() state.Window { return o.Previous(home, o.ask().Key, o.now) }
+// endedWindow is a fixed window that has ended.
+type endedWindow struct {
+	Start, End int64
+	Limit      int64 // the included units, with any grant
+	Overage    int64
+	Used       int64
+}
+
+// previousOf returns the newest ended window of a bill. Its Used is 0 if there is none.
+func previousOf(bill account.Bill) endedWindow {
+	if len(bill.Ended) == 0 {
+		return endedWindow{}
+	}
+	w := bill.Ended[0]
+	return endedWindow{Start: w.Start, End: w.End, Limit: w.Terms.Included(), Overage: w.Terms.Overage(), Used: w.Used}
+}
+
+func (o *owner) lastWindow() endedWindow { return previousOf(o.Bill(home, o.ask().Key, o.now)) }
 
 // expectPrevious checks the previous window, and that a scan finds it once.
-func (o *owner) expectPrevious(want state.Window) {
+func (o *owner) expectPrevious(want endedWindow) {
 	o.t.Helper()
 	var listed int64
 	o.ScanPrevious(home, 0, o.ask().Key, o.now, func([]byte, limit.Spec) { listed++ })

@@ -329,6 +329,21 @@ func TestGatewaysOnlyDecideAndRead(t *testing.T) {
 	pair.Expect(1, "RL.ALLOW "+key+" 5 1h", "[1 5 3")
 }
 
+// OnFallback hears of each decision that the fallback has made, but not of an operation that has failed.
+func TestFallbacksAreReported(t *testing.T) {
+	var modes []policy.OnError
+	pair := memcluster.NewPair(t, policy.OnErrorLocal, func(_ int, cfg *memcluster.Config) {
+		cfg.OnFallback = func(mode policy.OnError, _ error) { modes = append(modes, mode) }
+	})
+	key := memcluster.KeyOn(1, "k")
+	pair.Down[1] = decide.ErrNotExecuted
+	pair.Expect(0, "RL.ALLOW "+key+" 10 1h", "[1 ")
+	pair.Expect(0, "RL.REFUND "+key+" 1", "(error) TRYAGAIN")
+	if len(modes) != 1 || modes[0] != policy.OnErrorLocal {
+		t.Errorf("got the fallbacks %v, want one local", modes)
+	}
+}
+
 // losingOwner loses each slot between the decision and the reply.
 type losingOwner struct{ decide.Ownership }
 
