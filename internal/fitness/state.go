@@ -14,7 +14,8 @@ func (j *Judgment) judgeState(c *Cluster) {
 			Node: c.Name, Cause: activity.DamagedState,
 			Do:      activity.HandOver | activity.Unready | activity.RefuseChanges | activity.RefuseCallers | activity.Quit,
 			Problem: "has a damaged copy of the cluster state, so it has given up its slots and refuses its callers",
-			Advice:  "Stop it, run rlserver cluster remove " + c.Name + " on another node, and start it with an empty directory.",
+			Advice: "Stop it, run rlserver cluster remove " + c.Name + " on another node, " +
+				"and start it with an empty directory.",
 		})
 	case len(d.From) > 0:
 		j.add(activity.Verdict{
