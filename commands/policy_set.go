@@ -83,18 +83,9 @@ func runPolicySet(c *Call) error {
 	await(c, "RL.POLICY.GET", func(done func(ops.StoredPolicy, error)) {
 		c.ops().SetPolicy(c.caller(), ops.PolicyRef{Name: p.Name, IfVersion: ifVersion}, rule, done)
 	}, func(stored ops.StoredPolicy) {
-		c.warnOfPolicy(p.Name, stored.Warnings)
 		c.W.Int(int64(stored.Rule.Version))
 	})
 	return nil
-}
-
-func (c *Call) warnOfPolicy(name string, warnings []string) {
-	if warn := c.d.cfg.Events.PolicyWarning; warn != nil {
-		for _, warning := range warnings {
-			warn(name, warning)
-		}
-	}
 }
 
 // readPolicy parses the arguments of RL.POLICY.SET. ifVersion is nil without IFVERSION.

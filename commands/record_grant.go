@@ -42,7 +42,6 @@ func runGrant(c *Call) error {
 	await(c, "RL.USAGE", func(done func(ops.Granted, error)) {
 		c.ops().Grant(c.caller(), client, name, units, done)
 	}, func(result ops.Granted) {
-		c.warnOfPolicy(name, result.Warnings)
 		c.W.Array(2)
 		c.W.Int(result.Previous)
 		c.W.Int(result.End / millisecond)

@@ -1,9 +1,11 @@
 package commands_test
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"log/slog"
 	"math/rand/v2"
 	"strconv"
 	"strings"
@@ -72,7 +74,8 @@ func (w *testNode) Advance(nanos int64) {
 func newTestNode(tb testing.TB) *testNode {
 	tb.Helper()
 	w := &testNode{
-		now: start, owner: &fakeOwner{}, server: &fakeServer{}, users: acl.OpenUsers(commands.ACLCommands()), limits: resp.DefaultLimits(),
+		now: start, owner: &fakeOwner{}, server: &fakeServer{},
+		users: acl.OpenUsers(commands.ACLCommands()), limits: resp.DefaultLimits(),
 		policies: &memcluster.Policies{}, cluster: newFakeCluster(),
 	}
 	seed := rand.New(rand.NewPCG(1, 2))
@@ -100,7 +103,7 @@ func (w *testNode) config() memcluster.Config {
 	cfg.Commands.Server = w.server
 	cfg.Commands.Cluster = w.cluster
 	cfg.Commands.Users = func() *acl.Users { return w.users }
-	cfg.Commands.Events.PolicyWarning = w.warned
+	cfg.Commands.Ops.Log = slog.New(slog.NewJSONHandler(warningLog{w}, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	always := func() bool { return true }
 	cfg.Commands.Directory = discovery.New(discovery.Config{
 		Self: w.server.Describe().RunID, Ready: always, Decides: always,
@@ -108,7 +111,17 @@ func (w *testNode) config() memcluster.Config {
 	return cfg
 }
 
-func (w *testNode) warned(name, warning string) { w.warnings = append(w.warnings, name+": "+warning) }
+// warningLog takes the lines of a JSON log, and keeps the warnings about policies.
+type warningLog struct{ node *testNode }
+
+func (l warningLog) Write(line []byte) (int, error) {
+	var record struct{ Policy, Warning string }
+	err := json.Unmarshal(line, &record)
+	if record.Policy != "" && record.Warning != "" {
+		l.node.warnings = append(l.node.warnings, record.Policy+": "+record.Warning)
+	}
+	return len(line), err
+}
 
 // serve creates an engine and a dispatcher from cfg and opens a session on it.
 func (w *testNode) serve(tb testing.TB, cfg memcluster.Config) {
