@@ -11,6 +11,9 @@ import (
 // the edits fit. After a change, run make repeat-check.
 const knownGo = "go1.26"
 
+// triedGo is a release of knownGo with which make repeat-check has passed.
+const triedGo = knownGo + ".8"
+
 // The files that the overlay adds. The edits call their functions.
 var (
 	//go:embed additions/runtime.go.txt

@@ -2,7 +2,10 @@
 // time. make repeat and make soak use it:
 //
 //	go run ./scripts/repeat .cache/repeat
-//	go test -overlay .cache/repeat/overlay.json ...
+//	GOROOT=$PWD/.cache/repeat/go .cache/repeat/go/bin/go test -overlay .cache/repeat/overlay.json ...
+//
+// The overlay names Go's files through the link .cache/repeat/go. A Go that the go command has downloaded lies in the
+// module cache, and an overlay may name no file there.
 //
 // The test must run alone in its process, with GOMAXPROCS=1, GOGC=off, an empty TMPDIR, and a number in REPEAT_SEED. It
 // must also seed crypto/rand with package cryptotest. At its end, the runtime prints a hash of all switches between
@@ -42,10 +45,12 @@ func run(args []string) error {
 	return writeOverlay(args[0], goVersion, goRoot)
 }
 
-// writeOverlay writes overlay.json and the files that it names to dir. It writes nothing unless all edits fit.
+// writeOverlay writes overlay.json, the files that it names and the link to goRoot into dir. It writes nothing unless
+// all edits fit.
 func writeOverlay(dir, goVersion, goRoot string) error {
 	if version.Lang(goVersion) != knownGo {
-		return fmt.Errorf("%s is installed, but scripts/repeat/edits.go knows only the runtime of %s", goVersion, knownGo)
+		return fmt.Errorf("%s is installed, but scripts/repeat/edits.go knows only the runtime of %s: "+
+			"install that Go, or set GOTOOLCHAIN=%s, and the go command downloads it", goVersion, knownGo, triedGo)
 	}
 	source := filepath.Join(goRoot, "src")
 	files, err := editedFiles(os.DirFS(source))
@@ -58,13 +63,20 @@ func writeOverlay(dir, goVersion, goRoot string) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
+	link := filepath.Join(dir, "go")
+	if err := os.RemoveAll(link); err != nil {
+		return err
+	}
+	if err := os.Symlink(goRoot, link); err != nil {
+		return err
+	}
 	replace := map[string]string{}
 	for name, text := range files {
 		edited := filepath.Join(dir, strings.ReplaceAll(name, "/", "_")+".txt")
 		if err := os.WriteFile(edited, []byte(text), 0o600); err != nil {
 			return err
 		}
-		replace[filepath.Join(source, name)] = edited
+		replace[filepath.Join(link, "src", name)] = edited
 	}
 	index, err := json.Marshal(map[string]any{"Replace": replace})
 	if err != nil {

@@ -36,12 +36,16 @@ func TestOverlayFitsTheInstalledGo(t *testing.T) {
 		if _, err := parser.ParseFile(token.NewFileSet(), edited, nil, 0); err != nil || filepath.Dir(edited) != dir {
 			t.Errorf("%s is replaced with %s: %v", original, edited, err)
 		}
+		// The installed Go may lie in the module cache, whose files no overlay may name.
+		if !strings.HasPrefix(original, filepath.Join(dir, "go")+"/") {
+			t.Errorf("the overlay names %s, want a file behind the link", original)
+		}
 	}
 }
 
 func TestUnknownGoIsRefused(t *testing.T) {
 	for goVersion, want := range map[string]string{
-		"go1.27.0":           "go1.27.0 is installed, but scripts/repeat/edits.go knows only the runtime of go1.26",
+		"go1.27.0":           "go1.27.0 is installed, but scripts/repeat/edits.go knows only the runtime of go1.26: install that Go",
 		"go1.260":            "go1.260 is installed",
 		"devel go1.26-abcde": "devel go1.26-abcde is installed",
 		"go1.26.99":          `runtime/synctest.go has "func synctestRun(f func()) {" 0 times instead of 1`,
