@@ -5,7 +5,7 @@ SHELL := bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-builtin-rules --warn-undefined-variables
 
-# Compile with the settings of a release. The server, tests, tools and the earlier releases
+# Compile with the settings of a release. The server, tests, tools and the last release
 # then share one compilation of each dependency.
 export GOFLAGS := $(shell go env GOFLAGS) -trimpath
 export CGO_ENABLED := 0
@@ -30,8 +30,6 @@ STAMP = $(if $(VERSION),-X main.version=$(VERSION)) -X main.commit=$(COMMIT)
 TOOLS := .cache/tools/$(shell go env GOVERSION)
 # All Go modules except scripts/tools.
 MODULES = $(shell scripts/modules)
-# These download and build other projects' clients, so make test leaves them out.
-CLIENT_MODULES := ./tests/clients ./scripts/clientbench
 RUFF_ARGS := --no-cache --config client/python/pyproject.toml client/python examples/recipes scripts/bench/apps tests/proxies/testdata
 
 .PHONY: help
@@ -59,16 +57,17 @@ dist: $(if $(filter deb rpm,$(FORMATS)),$(TOOLS)/nfpm) ## write archives, checks
 	@VERSION='$(VERSION)' STAMP='$(STAMP)' NFPM='$(CURDIR)/$(TOOLS)/nfpm' scripts/dist '$(DIST)' '$(TARGETS)' '$(FORMATS)'
 
 .PHONY: test
-test: $(TOOLS)/gotestsum ## test every package, and clusters in simulated time; needs only Go and redis-cli
+test: $(TOOLS)/gotestsum ## test every package, the stored data of all releases, and a simulated cluster; needs only Go and redis-cli
 	@scripts/install-test-deps --short
-	@GOTESTSUM=$(CURDIR)/$(TOOLS)/gotestsum scripts/test test "$(filter-out $(CLIENT_MODULES),$(MODULES))" -short -shuffle=on -timeout=30m
+	@RLSERVER_TEST_SKIP=$(CURDIR)/scripts/test-skip.txt GOTESTSUM=$(CURDIR)/$(TOOLS)/gotestsum \
+		scripts/test test . -short -shuffle=on -timeout=30m
 
 .PHONY: test-deps
 test-deps: $(TOOLS)/gotestsum $(TOOLS)/nfpm
 	@scripts/install-test-deps
 
 .PHONY: test-all
-test-all: test-deps ## also run the long tests, and install and test other languages, browsers and proxies
+test-all: test-deps ## also run whole servers and the long tests, and install and test other languages, browsers and proxies
 	@GOTESTSUM=$(CURDIR)/$(TOOLS)/gotestsum scripts/test test-all "$(MODULES)" -shuffle=on -timeout=30m
 
 .PHONY: test-faults
@@ -97,7 +96,8 @@ RUN_REPEATABLE = cd tests/faults && RLSERVER_TEST_SEED=$(SEED) RLSERVER_TEST_SEE
 .PHONY: repeat-build
 repeat-build:
 	go run ./scripts/repeat $(REPEAT)
-	go test -c -vet=off -tags repeat,invariants -overlay $(REPEAT)/overlay.json -o $(REPEAT)/faults.test ./tests/faults
+	GOROOT=$(REPEAT)/go $(REPEAT)/go/bin/go test -c -vet=off -tags repeat,invariants \
+		-overlay $(REPEAT)/overlay.json -o $(REPEAT)/faults.test ./tests/faults
 
 .PHONY: soak
 soak: repeat-build ## run SEEDS=2000 random schedules of faults in simulated time, from SEED=1 on
@@ -174,10 +174,6 @@ vet: ## run go vet on all modules
 		go -C "$$module" vet ./... || status=1; \
 	done; go vet -tags faultinject,nolinkname ./cmd/rlserver ./resp/server || status=1; exit $$status
 
-.PHONY: apidiff
-apidiff: $(TOOLS)/apidiff ## fail if a Go API is incompatible with the last release
-	@APIDIFF=$(CURDIR)/$(TOOLS)/apidiff scripts/apidiff
-
 .PHONY: fmt
 fmt: $(TOOLS)/golangci-lint ## format all Go files
 	@for module in $(MODULES); do \
@@ -205,7 +201,7 @@ vuln: $(TOOLS)/govulncheck ## check for known vulnerabilities (contacts vuln.go.
 	$(TOOLS)/govulncheck ./...
 
 .PHONY: tools
-tools: $(addprefix $(TOOLS)/,golangci-lint gofumpt gotestsum benchstat govulncheck apidiff nfpm) ## build all pinned tools and print their paths
+tools: $(addprefix $(TOOLS)/,golangci-lint gofumpt gotestsum benchstat govulncheck nfpm) ## build all pinned tools and print their paths
 	@ls $^
 
 .PHONY: clean

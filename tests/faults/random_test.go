@@ -37,7 +37,7 @@ const (
 // disks that are slow or hang, starts with a wrong date, and floods of visitors into 1 MiB of memory. A slow disk
 // takes 150 or 400 ms for each sync. A hanging disk recovers within four seconds, or its node is killed or exits by
 // itself. A crash may then also lose the changes that the disk has held up, and that node may learn of policies and
-// records later. Every tenth schedule, including one of the three in make test, begins with the crash of both copies
+// records later. Every tenth schedule, including one of the first three, begins with the crash of both copies
 // of some slots. Their nodes return after the takeover, and the counts must then be exact.
 //
 // The 120 customers use their quotas, settle reservations, and get refunds, grants, resets and billing dates that pass.
