@@ -10,9 +10,8 @@ import (
 )
 
 const (
-	importCheck       = "import /etc/rlserver/proxy/check.caddy\n"
-	importOutage      = "import /etc/rlserver/proxy/outage.caddy\n"
-	importUnavailable = "import /etc/rlserver/proxy/unavailable.caddy 127.0.0.1:9000\n"
+	importCheck  = "import /etc/rlserver/proxy/check.caddy\n"
+	importOutage = "import /etc/rlserver/proxy/outage.caddy\n"
 )
 
 // withEachCaddy runs a test with both versions of Caddy, and the files of rlserver init.
@@ -53,7 +52,7 @@ func TestRealSitesBehindCaddy(t *testing.T) {
 	})
 }
 
-// TestCaddyKeepsPathsClosed runs a site without its gateway, also with the two imports of 0.6.0.
+// TestCaddyKeepsPathsClosed runs a site without its gateway, with and without outage.caddy.
 func TestCaddyKeepsPathsClosed(t *testing.T) {
 	t.Parallel()
 	const routes = importCheck + `respond /api/admin/* 403
@@ -67,7 +66,7 @@ func TestCaddyKeepsPathsClosed(t *testing.T) {
 	`
 	withEachCaddy(t, func(t *testing.T, p proxy) {
 		t.Helper()
-		for text, passes := range map[string]bool{importOutage + caddySite(routes): true, caddySite(routes + importUnavailable): false} {
+		for text, passes := range map[string]bool{importOutage + caddySite(routes): true, caddySite(routes): false} {
 			s := startCaddy(t, p, servertest.FreeAddr(t), text)
 			for _, path := range []string{"/api/admin/users", "/api/debug", "/api/internal", "/other"} {
 				if got, _ := s.try(request{line: "GET " + path, from: "127.0.1.1"}); got.passed() { // abort causes an error
@@ -86,7 +85,7 @@ func TestCaddyChargesOnce(t *testing.T) {
 	t.Parallel()
 	const app = "reverse_proxy 127.0.0.1:9000\n"
 	sites := map[string]string{
-		"two applications": importCheck + "reverse_proxy /api/* 127.0.0.1:9000\n" + importCheck + app + importUnavailable,
+		"two applications": importCheck + "reverse_proxy /api/* 127.0.0.1:9000\n" + importCheck + app,
 		"nested blocks":    "route {\n" + importCheck + "rewrite * /index\nhandle {\n" + importCheck + app + "}\n}",
 		"an error page":    importCheck + "error 503\nhandle_errors {\n" + importCheck + app + "}",
 		"the same names":   "@h2c path /a\n@counted path /b\n" + importCheck + app,

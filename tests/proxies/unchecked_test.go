@@ -161,13 +161,13 @@ func TestEnvoyRetriesEveryCall(t *testing.T) {
 	}
 }
 
-// TestNginxKeepsItsConnectionAfterADenial also checks that the released examples, which ask the nodes, still limit.
+// TestNginxKeepsItsConnectionAfterADenial also checks that the last release's example still limits.
 func TestNginxKeepsItsConnectionAfterADenial(t *testing.T) {
 	t.Parallel()
 	servertest.Need(t, nginx().probe...)
 	node := startNode(t, servertest.FreeAddr(t), examplePassword)
 	ops := operator(t, node)
-	for _, name := range []string{"current", "0.6.0", "0.5.0"} {
+	for _, name := range []string{"current", "0.7.0"} {
 		p := nginx()
 		if name != "current" {
 			p.files = filepath.Join(servertest.Release(t, "../..", name), "examples/proxies/nginx")
