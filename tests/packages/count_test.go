@@ -39,7 +39,7 @@ func limited(t *testing.T, limiter *client.Client, handler http.Handler, rules .
 
 func TestGoCharges(t *testing.T) {
 	t.Parallel()
-	limiter := connect(t, startServer(t, inCheckout(t, ".")).Addr())
+	limiter := connect(t, startServer(t).Addr())
 	type rules = []httplimit.Rule
 	costs := func(units int64) func(*http.Request) int64 { return func(*http.Request) int64 { return units } }
 	estimates := httplimit.Rule{HandlerCost: true, CostAttr: "tokens", Cost: costs(4000)}
@@ -115,7 +115,7 @@ func post(ctx context.Context, handler http.Handler, path string) (status int) {
 
 func TestGoParallelGuesses(t *testing.T) {
 	t.Parallel()
-	limiter := connect(t, startServer(t, inCheckout(t, ".")).Addr())
+	limiter := connect(t, startServer(t).Addr())
 	for _, rule := range []httplimit.Rule{
 		{CountIf: countIf{"failures": failed}},
 		{CountIf: countIf{"cost": failed}, Limit: client.PerHour(5)},

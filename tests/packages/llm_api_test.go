@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -26,10 +27,8 @@ const (
 // TestLLMAPI runs the recipe for FastAPI with its plans and customers on three nodes. Each step continues the last one.
 func TestLLMAPI(t *testing.T) {
 	servertest.Long(t)
-	python := inCheckout(t, ".cache/python/bin/python")
-	servertest.Need(t, python, "-c", "import fastapi, httpx, redis.asyncio, uvicorn")
 	t.Parallel()
-	api := startLLMAPI(t, python)
+	api := startLLMAPI(t, inCheckout(t, "."))
 	api.testRates()
 	api.testPrices()
 	api.testStreams()
@@ -41,6 +40,15 @@ func TestLLMAPI(t *testing.T) {
 	api.await("RL.CHECK bob PEEK", "[:0 ")
 	api.expect("429", "GET /models", bobsKey, "")
 	api.expect("200", "GET /health", bobsKey, "")
+}
+
+func TestLLMAPIOfTheLastRelease(t *testing.T) {
+	servertest.Long(t)
+	t.Parallel()
+	api := startLLMAPI(t, lastRelease(t))
+	api.testPrices()
+	api.testStreams()
+	api.testMail()
 }
 
 // testRates checks that each of ada's keys has 70 requests, and both together 100. Free requests count too.
@@ -168,15 +176,18 @@ type llmAPI struct {
 	mails  chan string
 }
 
-func startLLMAPI(t *testing.T, python string) *llmAPI {
+// startLLMAPI starts the recipe of source, a checkout or release, with the current package.
+func startLLMAPI(t *testing.T, source string) *llmAPI {
 	t.Helper()
+	python := inCheckout(t, ".cache/python/bin/python")
+	servertest.Need(t, python, "-c", "import fastapi, httpx, redis.asyncio, uvicorn")
 	api := &llmAPI{t: t, nodes: harness.BalancedNodes(t), mails: make(chan string, 100)}
 	// No rate refills during the test, and no month ends. All months have the anchor's day.
-	api.plans = strings.ReplaceAll(read(t, llmRecipe+"plans.yaml"), "window: 1m}", "window: 365d}")
+	api.plans = strings.ReplaceAll(readIn(t, source, llmRecipe+"plans.yaml"), "window: 1m}", "window: 365d}")
 	year, month, day := time.Now().UTC().AddDate(0, 0, -7).Date()
 	api.anchor = time.Date(year, month, min(day, 28), 0, 0, 0, 0, time.UTC)
 	dates := regexp.MustCompile(`\d{4}-\d\d-\d\d`)
-	customers := dates.ReplaceAllString(read(t, llmRecipe+"customers.csv"), api.anchor.Format(time.DateOnly))
+	customers := dates.ReplaceAllString(readIn(t, source, llmRecipe+"customers.csv"), api.anchor.Format(time.DateOnly))
 	api.apply(api.plans)
 	api.run("clients", "import", servertest.WriteFile(t, "customers.csv", customers))
 	api.await("RL.CLIENT.GET ada", "pro")
@@ -191,7 +202,7 @@ func startLLMAPI(t *testing.T, python string) *llmAPI {
 	})
 	mock := httptest.NewServer(mux)
 	t.Cleanup(mock.Close)
-	p := &project{dir: inCheckout(t, llmRecipe), env: append(os.Environ(),
+	p := &project{dir: filepath.Join(source, llmRecipe), env: append(os.Environ(),
 		"PYTHONPATH="+inCheckout(t, "client/python"), "no_proxy=127.0.0.1", "LIMITER_TIMEOUT_MS=30000",
 		"MODEL=mock", "MODEL_URL="+mock.URL+"/v1/chat/completions", "MAIL_URL="+mock.URL+"/mail",
 	)}

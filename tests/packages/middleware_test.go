@@ -75,7 +75,7 @@ func testPackage(t *testing.T, start application) {
 // testMiddleware checks what every middleware does, and then calls more.
 func testMiddleware(t *testing.T, start application, more ...func(visitor)) {
 	t.Helper()
-	server := startServer(t, inCheckout(t, "."))
+	server := startServer(t)
 	record := client.RecordChange{Name: "acme", Tier: new("gold"), AddKeys: []string{"sécret"}}
 	_, err := connect(t, server.Addr()).SetRecord(t.Context(), record)
 	noError(t, err)
@@ -116,12 +116,6 @@ func testMiddleware(t *testing.T, start application, more ...func(visitor)) {
 			return strings.HasPrefix(v.ask("GET /work"), strconv.Itoa(status))
 		})
 	}
-
-	// A server before 0.4.0 refuses some options, and then decides without them.
-	relay.older.Store(true)
-	v.expect("200 gold 9", "GET /other", "Tier: gold", "User: older")
-	v.expect("200 slots 1", "GET /slots", "User: older")
-	v.expect("200 gold 0", "GET /twice", "Tier: gold", "User: older", "Cost: 9")
 
 	noError(t, server.Close())
 	if got := v.ask("GET /other"); !strings.HasPrefix(got, "429") {

@@ -48,16 +48,14 @@ func TestPython(t *testing.T) {
 			p.runSuite(t, "env", "PYTHONPATH="+path, python, "-m", "pytest", "--quiet", "--ignore", "site")
 		})
 	}
-	t.Run("manual", func(t *testing.T) { p.runManual(t, "python", python, "-c") })
+	t.Run("manual", func(t *testing.T) { p.runManual(t, inCheckout(t, "."), "python", python, "-c") })
 	t.Run("FastAPI", func(t *testing.T) { testPackage(t, p.serve(serveFastAPI)) })
 	t.Run("Flask", func(t *testing.T) { testPackage(t, p.serve(serveFlask)) })
 	for name, script := range map[string]string{"FastAPI": serveFastAPI, "Flask": serveFlask} {
 		script = strings.Replace(script, "app:with", "metered_app:with", 1)
 		inParallel(t, name+" settles", func(t *testing.T) { testPackageSettles(t, p.serve(script)) })
 	}
-	t.Run("last release", func(t *testing.T) {
-		testPythonRelease(t, p.release(t, "client/python/tests", "client/python/rlserver"), python)
-	})
+	t.Run("last release", func(t *testing.T) { testPythonRelease(t, p, python) })
 }
 
 func TestNode(t *testing.T) {
@@ -68,17 +66,16 @@ func TestNode(t *testing.T) {
 	p.env = append(p.env, "npm_config_audit=false", "npm_config_prefer_offline=true")
 	p.pack(t, "npm")
 	p.run(t, "npm", "install", "--ignore-scripts", "./rlserver-1.2.3-rc.1.tgz")
-	old := p.release(t, "client/node/test", "client/node/src")
 	p.run(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--lib", "esnext",
-		"app.mts", "metered-app.mts", old.dir+"/app.mts", old.dir+"/metered-app.mts")
+		"app.mts", "metered-app.mts")
 
 	t.Run("ioredis", p.runNodeSuite)
-	t.Run("manual", func(t *testing.T) { p.runManual(t, "js", "node", "--input-type=module", "-e") })
+	t.Run("manual", func(t *testing.T) { p.runManual(t, inCheckout(t, "."), "js", "node", "--input-type=module", "-e") })
 	t.Run("Express", func(t *testing.T) { testPackage(t, p.serve("node app.mjs express")) })
 	t.Run("Fastify", func(t *testing.T) { testPackage(t, p.serve("node app.mjs fastify")) })
 	inParallel(t, "Express settles", func(t *testing.T) { testPackageSettles(t, p.serve("node metered-app.mjs express")) })
 	inParallel(t, "Fastify settles", func(t *testing.T) { testPackageSettles(t, p.serve("node metered-app.mjs fastify")) })
-	t.Run("last release", func(t *testing.T) { testNodeRelease(t, old) })
+	t.Run("last release", func(t *testing.T) { testNodeRelease(t, p) })
 }
 
 func TestVersionsAreTheServers(t *testing.T) {
@@ -95,14 +92,13 @@ func TestVersionsAreTheServers(t *testing.T) {
 
 // project is a user's directory outside the checkout.
 type project struct {
-	dir    string
-	env    []string
-	source string // the checkout or release whose tests and manual apply
+	dir string
+	env []string
 }
 
 func newProject(t *testing.T, tests, sources string) *project {
 	t.Helper()
-	p := &project{dir: t.TempDir(), source: inCheckout(t, ".")}
+	p := &project{dir: t.TempDir()}
 	p.env = append(os.Environ(), "no_proxy=127.0.0.1,"+os.Getenv("no_proxy"))
 	noError(t, os.CopyFS(p.dir, os.DirFS(inCheckout(t, tests))))
 	// go test discards a cached result only if the test itself has opened what changed.
@@ -111,6 +107,13 @@ func newProject(t *testing.T, tests, sources string) *project {
 		noError(t, err)
 	}
 	return p
+}
+
+func (p *project) write(t *testing.T, name, text string) {
+	t.Helper()
+	path := filepath.Join(p.dir, name)
+	noError(t, os.MkdirAll(filepath.Dir(path), 0o750))
+	noError(t, os.WriteFile(path, []byte(text), 0o600))
 }
 
 func (p *project) command(args ...string) *exec.Cmd {
@@ -148,13 +151,13 @@ func (p *project) runSuite(t *testing.T, command ...string) {
 	files := authority.Files(t)
 	cert, key := servertest.KeyPair(t, authority, &x509.Certificate{DNSNames: []string{"client"}})
 	secure := servertest.FreeAddr(t)
-	server := startServer(t, p.source, append(files.Flags(true), "--tls-addr", secure)...)
+	server := startServer(t, append(files.Flags(true), "--tls-addr", secure)...)
 	p.run(t, append([]string{
 		"env", "RLSERVER=" + server.Addr(), "RLSERVER_TLS=" + secure, "TLS_CA=" + files.CA,
 		"OTHER_CA=" + servertest.NewAuthority(t, "other").Files(t).CA,
 		"TLS_CERT=" + servertest.WriteFile(t, "client.crt", string(cert)),
 		"TLS_KEY=" + servertest.WriteFile(t, "client.key", string(key)),
-		"CASES=" + filepath.Join(p.source, "client/testdata/responses.json"),
+		"CASES=" + inCheckout(t, "client/testdata/responses.json"),
 		"ADDRESSES=" + inCheckout(t, "client/testdata/addresses.json"),
 	}, command...)...)
 }
@@ -169,24 +172,44 @@ func (p *project) runNodeSuite(t *testing.T) {
 	p.runSuite(t, append([]string{"node", "--test", "--test-reporter=spec"}, files...)...)
 }
 
-// runManual runs the manual's examples in a language as one program, which is the last argument of command.
-func (p *project) runManual(t *testing.T, language string, command ...string) {
+// runManual runs the examples in the manual of source, a checkout or release. Those in a language become one
+// program, which is the last argument of command.
+func (p *project) runManual(t *testing.T, source, language string, command ...string) {
 	t.Helper()
-	server, err := rlserver.Start(t.Context(), rlserver.Options{Addr: servertest.FreeAddr(t)})
-	noError(t, err)
-	defer func() { noError(t, server.Close()) }()
-	// The limiter waits for the server, so that only its decision can give the expected output.
-	waits := map[string]string{"python": ", timeout=30", "js": ", { timeoutMs: 30000 }"}[language]
-	var program strings.Builder
-	example := regexp.MustCompile("(?s)```" + language + "\n(.*?)```")
-	manual := readIn(t, p.source, "README.md") + readIn(t, p.source, "docs/guides/python-and-node.md")
-	for _, block := range example.FindAllStringSubmatch(manual, -1) {
-		program.WriteString(strings.ReplaceAll(block[1], `"127.0.0.1:7379"`, strconv.Quote(server.Addr())+waits))
-	}
-	got := servertest.RunToEnd(t, p.command(append(command, program.String())...))
+	manual := readIn(t, source, "README.md") + readIn(t, source, "docs/guides/python-and-node.md")
+	program := connectedTo(startBareServer(t), codeIn(manual, language))
+	got := servertest.RunToEnd(t, p.command(append(command, program)...))
 	if got.Exit != 0 || strings.Contains(got.Stderr, "failing open") || !strings.HasSuffix(strings.ToLower(got.Stdout), "true 99\n") {
 		t.Errorf("got %+v", got)
 	}
+}
+
+// codeIn returns all blocks of a language in pages of the manual.
+func codeIn(pages, language string) string {
+	var code strings.Builder
+	for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(pages, -1) {
+		code.WriteString(block[1])
+	}
+	return code.String()
+}
+
+// connectedTo gives the limiters of a program in Python or JavaScript the server's address. They wait for the
+// server, so that only its decisions can give the expected result.
+func connectedTo(server *rlserver.Server, program string) string {
+	const address = `"127.0.0.1:7379"`
+	quoted := strconv.Quote(server.Addr())
+	return strings.NewReplacer(
+		"new Limiter("+address, "new Limiter("+quoted+", { timeoutMs: 30000 }",
+		address, quoted+", timeout=30",
+	).Replace(program)
+}
+
+func inParallel(t *testing.T, name string, test func(*testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) {
+		t.Parallel()
+		test(t)
+	})
 }
 
 // serve returns the application that a shell command starts.
@@ -207,20 +230,26 @@ func (p *project) serve(script string) application {
 	}
 }
 
-// startServer starts a server with the test policies of source, a checkout or release.
-func startServer(t *testing.T, source string, flags ...string) *rlserver.Server {
+// startServer starts a server with the users and the policies of the tests.
+func startServer(t *testing.T, flags ...string) *rlserver.Server {
 	t.Helper()
-	flags = append(flags, "--acl-file", servertest.WriteFile(t, "users.acl", users))
-	server, err := rlserver.Start(t.Context(), rlserver.Options{Addr: servertest.FreeAddr(t), Flags: flags})
-	noError(t, err)
-	t.Cleanup(func() { noError(t, server.Close()) })
-	applyPolicies(t, server, source)
+	server := startBareServer(t, append(flags, "--acl-file", servertest.WriteFile(t, "users.acl", users))...)
+	applyPolicies(t, server)
 	return server
 }
 
-func applyPolicies(t *testing.T, server *rlserver.Server, source string) {
+// startBareServer starts a server without policies.
+func startBareServer(t *testing.T, flags ...string) *rlserver.Server {
 	t.Helper()
-	policies := readIn(t, source, "tests/packages/testdata/policies.yaml")
+	server, err := rlserver.Start(t.Context(), rlserver.Options{Addr: servertest.FreeAddr(t), Flags: flags})
+	noError(t, err)
+	t.Cleanup(func() { noError(t, server.Close()) })
+	return server
+}
+
+func applyPolicies(t *testing.T, server *rlserver.Server) {
+	t.Helper()
+	policies := read(t, "tests/packages/testdata/policies.yaml")
 	noError(t, server.ApplyPolicies(t.Context(), strings.NewReader(policies)))
 }
 

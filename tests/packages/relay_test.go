@@ -6,14 +6,12 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 )
 
 // relay passes connections on to a server.
 type relay struct {
-	addr  string
-	older atomic.Bool // the server refuses the options that 0.3.0 lacks
+	addr string
 
 	mu   sync.Mutex
 	sent strings.Builder
@@ -52,16 +50,12 @@ func (r *relay) serve(conn net.Conn, server string) {
 	}
 	go func() {
 		defer func() { _ = upstream.Close() }()
-		misspell := strings.NewReplacer("WITHALGO", "WITHALG0", "ALIAS", "AL1AS")
 		buffer := make([]byte, 1<<16)
 		for n, err := conn.Read(buffer); err == nil; n, err = conn.Read(buffer) {
 			commands := string(buffer[:n])
 			r.mu.Lock()
 			r.sent.WriteString(commands)
 			r.mu.Unlock()
-			if r.older.Load() {
-				commands = misspell.Replace(commands)
-			}
 			_, _ = io.WriteString(upstream, commands) // after an error, the copy below ends too
 		}
 	}()

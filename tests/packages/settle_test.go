@@ -82,7 +82,7 @@ type metered struct {
 // testSettling checks what is charged for each way in which a request can end, and then calls more.
 func testSettling(t *testing.T, start application, more ...func(metered)) {
 	t.Helper()
-	server := startServer(t, inCheckout(t, "."))
+	server := startServer(t)
 	m := metered{limiter: connect(t, server.Addr()), relay: newRelay(t, server.Addr()), answers: make(chan chan string, 1)}
 	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		for line := range <-m.answers {

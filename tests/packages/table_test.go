@@ -11,8 +11,8 @@ import (
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
-// misread matches the targets that the packages refuse if no policy denies them, so that they are safe with
-// a server before 0.4.0 too: those with a dot segment or a final line feed.
+// misread matches the targets that the packages refuse if no policy denies them:
+// those with a dot segment or a final line feed.
 var misread = regexp.MustCompile(`(?i)/(\.|%2e){1,2}(/|%2f|$)|%0a$`)
 
 // testTable sends the requests of client/testdata/visitors.json.
@@ -20,7 +20,7 @@ func (v visitor) testTable() {
 	t := v.t
 	table := servertest.ReadVisitors(t, inCheckout(t, "."))
 	noError(t, v.server.ApplyPolicies(t.Context(), strings.NewReader(table.PolicyFile)))
-	defer applyPolicies(t, v.server, inCheckout(t, "."))
+	defer applyPolicies(t, v.server)
 	admin, err := rueidis.NewClient(rueidis.ClientOption{
 		InitAddress: []string{v.server.Addr()}, Password: "app-password", ForceSingleClient: true, DisableCache: true,
 	})

@@ -6,15 +6,14 @@ import { type Decision, InvalidError, type Usage } from "./results.js";
 export const MAX_TEXT_BYTES = 8192;
 export const MAX_ATTRS = 16;
 const MAX_UNITS = 1e12;
-const MAX_PAUSE_SECONDS = 366 * 24 * 3600;
 const SOURCE_FALLBACK = 2;
 export const OWN_COST = "cost"; // the name of the request's COST in countIf
 export const PRICE = "price"; // the cost whose estimate may come from the server's prices
 const TEXT_OPTIONS = ["tier", "endpoint", "uri", "address", "apiKey"] as const;
 const TEXT_WORDS = TEXT_OPTIONS.map((name) => ({ name, word: name.toUpperCase() }));
 
-/** A duration such as "1m", or a number of seconds. */
-export type Window = string | number;
+/** A duration with its unit, such as "500ms", "60s" or "1h30m". */
+export type Window = string;
 export type Command = [name: string, ...words: (string | number | Buffer)[]];
 
 export interface Costs {
@@ -68,9 +67,7 @@ export interface Ask extends Costs {
   words: (string | number | Buffer)[];
   concurrency?: boolean;
   leaky?: boolean;
-  // Options of the middleware that a server before 0.4.0 refuses; see Server.call.
-  aliases?: string[];
-  newer?: string[];
+  withAlgo?: boolean;
 }
 
 export function text(name: string, value: unknown): string {
@@ -83,6 +80,12 @@ export function text(name: string, value: unknown): string {
 export function integer(name: string, value: unknown, least = 0, most = MAX_UNITS): number {
   if (typeof value === "number" && Number.isInteger(value) && value >= least && value <= most) return value;
   throw new InvalidError(`${name} must be an integer from ${least} to ${most}, got ${inspect(value)}`);
+}
+
+/** Refuses a number, also as a text, because JavaScript counts in milliseconds and the server in seconds. */
+function withUnit(name: string, value: unknown): string {
+  if (typeof value === "string" && Number.isNaN(Number(value))) return text(name, value);
+  throw new InvalidError(`${name} must be a string with a unit, such as "60s" or "500ms", got ${inspect(value)}`);
 }
 
 export function flag(name: string, value: unknown): boolean {
@@ -112,8 +115,7 @@ export function present<T extends object>(values: T | null | undefined): { [K in
 export function allow(key: string, limit: unknown, window: unknown, options: AllowOptions, ...more: string[]): Ask {
   refuseUnknown(options, ["cost", "burst", "algo", ...more]);
   const { cost = 1, burst, algo } = present(options);
-  const duration = typeof window === "number" ? `${window}s` : window;
-  const words = [text("key", key), integer("limit", limit, 1), text("window", duration)];
+  const words = [text("key", key), integer("limit", limit, 1), withUnit("window", window)];
   if (burst !== undefined) words.push(integer("burst", burst));
   if (algo !== undefined) words.push("ALGO", text("algo", algo));
   const concurrency = algo?.toLowerCase() === "concurrency";
@@ -121,7 +123,7 @@ export function allow(key: string, limit: unknown, window: unknown, options: All
   return { name: "RL.ALLOW", words, cost, costs: {}, concurrency, leaky };
 }
 
-/** Returns undefined for a duration of 0 or less, which is no pause. */
+/** Returns undefined for a negative duration, as until a date in the past, which is no pause. */
 export function pause(
   key: string,
   limit: number,
@@ -131,16 +133,8 @@ export function pause(
 ): Command | undefined {
   refuseUnknown(options, ["burst", "algo"]);
   const { words } = allow(key, limit, window, options);
-  if (typeof duration === "string" && /^\d+(\.\d+)?$/.test(duration)) duration = Number(duration); // as in Retry-After
-  if (typeof duration === "number" && duration <= MAX_PAUSE_SECONDS) {
-    if (duration <= 0) return undefined;
-    duration = `${Math.ceil(duration * 1000)}ms`;
-  }
-  if (typeof duration !== "string") {
-    const allowed = 'seconds or a text such as "30s", at most 366 days';
-    throw new InvalidError(`duration must be ${allowed}, got ${inspect(duration)}`);
-  }
-  return ["RL.ALLOW", ...words, "PAUSE", text("duration", duration)];
+  const length = withUnit("duration", duration);
+  return /^-\d/.test(length) ? undefined : ["RL.ALLOW", ...words, "PAUSE", length];
 }
 
 export function check(client: string, options: VisitOptions, ...more: string[]): Ask {
@@ -165,8 +159,8 @@ export function check(client: string, options: VisitOptions, ...more: string[]):
   const ask: Ask = { name: "RL.CHECK", words, cost, costs: { ...costs } };
   if (!visit) return ask;
   if (visit.apiKey.length > 0) ask.words.push("APIKEY", visit.apiKey);
-  ask.aliases = visit.aliases ? ["ALIAS", visit.aliases] : [];
-  ask.newer = [...ask.aliases, "WITHALGO"];
+  if (visit.aliases) ask.words.push("ALIAS", visit.aliases);
+  ask.withAlgo = true;
   return ask;
 }
 
@@ -192,7 +186,8 @@ export function subject(ask: Ask): Ask["words"] {
 
 export function command(ask: Ask, ...options: string[]): Command {
   const cost = ask.cost === undefined ? [] : ["COST", integer("cost", ask.cost)];
-  return [ask.name, ...subject(ask), ...cost, ...options];
+  const withAlgo = ask.withAlgo ? ["WITHALGO"] : [];
+  return [ask.name, ...subject(ask), ...cost, ...options, ...withAlgo];
 }
 
 /** Returns `reserved` with other costs. An omitted one stays as it is. */

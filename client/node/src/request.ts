@@ -66,7 +66,7 @@ export function apiKeyOf(request: Request, header: string): Buffer | null {
 
 /** Leaves of a long header only what may be a key. */
 function shorten(value: string): string {
-  const key = value.replace(/^bearer([ \t]+|$)/i, ""); // for a server before 0.4.0
+  const key = value.replace(/^bearer([ \t]+|$)/i, ""); // so that its spelling does not matter to Denials
   if (key.length <= MAX_API_KEY_BYTES) return key;
   const tokens = [...new Set(value.match(TOKEN))].filter((token) => token.length <= MAX_API_KEY_BYTES);
   const all = tokens.join(" ");

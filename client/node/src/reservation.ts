@@ -82,7 +82,7 @@ export class Hold {
 
   /** The ID prevents a second charge, so a call that fails early is sent once more. */
   async #send(words: Command): Promise<Decision> {
-    const call = () => this.#server.call([...words, "ID", this.#id], this.#ask.newer);
+    const call = () => this.#server.call([...words, "ID", this.#id]);
     const deadline = performance.now() + Math.min(this.#server.timeoutMs / 2, END_RETRY_MS);
     const reply = await call().catch((error) => {
       if (error instanceof UnavailableError && performance.now() < deadline) return call();
@@ -119,7 +119,7 @@ export class Hold {
       // A decision names only one of the policies.
       for (const { policy } of await this.#server.usage(this.#ask)) {
         const inspect: Command = ["RL.INSPECT", ...subject(this.#ask), "POLICY", policy];
-        const reply = await this.#server.call(inspect, this.#ask.aliases);
+        const reply = await this.#server.call(inspect);
         const bucket = readMap(reply) as { algorithm?: string; windowMs: number };
         if (bucket.algorithm === "concurrency") lease = Math.min(lease, bucket.windowMs);
       }

@@ -10,7 +10,7 @@ import { type Decision, DeniedError, type Usage } from "./results.js";
 import { says } from "./server.js";
 import { type Settling, Ticket } from "./ticket.js";
 
-// Routers take a dot segment for a parameter. A server before 0.4.0 would apply only the policy of another path.
+// Routers take a dot segment for a parameter, so such a path is refused unless a policy denies it.
 const MISREAD_PATH = /\/\.\.?([/#]|$)/;
 
 /** What all visits of one middleware share. */

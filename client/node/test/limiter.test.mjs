@@ -71,13 +71,13 @@ test("responses are those of the Go middleware", () => {
 test("allow", async () => {
   const key = randomUUID();
   await limiter.allow(key, 1, "1h", { burst: 3, peek: true });
-  assert.deepEqual(await limiter.allow(key, 1, 3600, { burst: 3, cost: 2 }), {
+  assert.deepEqual(await limiter.allow(key, 1, "3600s", { burst: 3, cost: 2 }), {
     ...{ allowed: true, limit: 3, remaining: 1, waitMs: 0, resetMs: 7_200_000 },
     ...{ policy: null, perWindow: 0, windowMs: 0, fallback: false },
   });
   const denial = await limiter.allow(key, 1, "1h", { burst: 3, cost: 4 });
   assert.deepEqual([denial.allowed, denial.waitMs], [false, -1]);
-  assert.equal((await limiter.allow(randomUUID(), 1, 1.001)).resetMs, 1001);
+  assert.equal((await limiter.allow(randomUUID(), 1, "1.001s")).resetMs, 1001);
 });
 
 test("whole usage", async () => {

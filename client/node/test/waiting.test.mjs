@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import test from "node:test";
-import { DeniedError, InvalidError, Limiter, UnavailableError } from "rlserver";
+import { DeniedError, Limiter, UnavailableError } from "rlserver";
 import { Server } from "rlserver/dist/server.js";
 
 const connect = () => new Limiter(process.env.RLSERVER, { password: "app-password", timeoutMs: 10_000, warn() {} });
@@ -24,14 +24,14 @@ const lose = () => Promise.reject(new UnavailableError("lost"));
 test("wait and pause", async () => {
   for (const options of [{ burst: 1 }, LEAKY]) {
     const [key, began] = [randomUUID(), performance.now()];
-    const permits = await Promise.all([1, 2, 3, 4].map(() => limiter.wait(key, 50, 1, options)));
+    const permits = await Promise.all([1, 2, 3, 4].map(() => limiter.wait(key, 50, "1s", options)));
     assert.ok(permits.every(({ allowed, waitMs }) => allowed && waitMs === 0));
     assert.ok(performance.now() - began >= 59);
-    await assert.rejects(limiter.wait(key, 50, 1, { ...options, cost: 6 }), /InvalidError: cost must be at most/);
-    for (const duration of ["1h", 3600, "3600", 0, "0", -1, 1 / 3]) {
-      await limiter.pause(key, 50, 1, duration, options);
+    await assert.rejects(limiter.wait(key, 50, "1s", { ...options, cost: 6 }), /InvalidError: cost must be at most/);
+    for (const duration of ["1h", "3600s", "0s", "-1s", "0.5s"]) {
+      await limiter.pause(key, 50, "1s", duration, options);
       const anHour = ({ decision }) => decision.waitMs > 3_000_000 && decision.waitMs <= 3_600_020;
-      await assert.rejects(limiter.wait(key, 50, 1, { ...options, timeoutMs }), anHour);
+      await assert.rejects(limiter.wait(key, 50, "1s", { ...options, timeoutMs }), anHour);
     }
   }
 });
@@ -58,31 +58,26 @@ for (const paused of [false, true]) {
 
 test("a pause of zero is none", async () => {
   const key = randomUUID();
-  for (const duration of [0, "0", "0s", -1.5]) await limiter.pause(key, 1, "1h", duration);
+  for (const duration of ["0s", "0ms", "-1.5s"]) await limiter.pause(key, 1, "1h", duration);
   assert.equal((await limiter.allow(key, 1, "1h")).allowed, true);
 });
 
 test("a signal and close end a wait", async (t) => {
   const [key, own, stop] = [randomUUID(), connect(), new AbortController()];
-  await own.pause(key, 1, 1, "30d");
+  await own.pause(key, 1, "1s", "30d");
   const abort = () => setImmediate(() => stop.abort(new Error("shutting down")));
   afterReplies(t, abort, () => own.close());
-  await assert.rejects(own.wait(key, 1, 1, { signal: stop.signal }), /shutting down/);
-  await assert.rejects(own.wait(key, 1, 1), /closed/);
+  await assert.rejects(own.wait(key, 1, "1s", { signal: stop.signal }), /shutting down/);
+  await assert.rejects(own.wait(key, 1, "1s"), /closed/);
 });
 
 test("only a wait's own failOpen applies", async (t) => {
   const key = randomUUID();
   afterReplies(t, lose, lose, lose, lose);
-  await assert.rejects(limiter.pause(randomUUID(), 10, 1, 1), UnavailableError);
-  await assert.rejects(limiter.wait(key, 10, 1, { timeoutMs: 0 }), /DeniedError: lost/);
-  assert.equal((await limiter.wait(key, 10, 1, { failOpen: true })).fallback, true);
-  assert.equal((await limiter.wait(key, 10, 1)).fallback, false);
-});
-
-test("an older server refuses a pause", async (t) => {
-  afterReplies(t, () => Promise.reject(new InvalidError("unknown option 'PAUSE'")));
-  await assert.rejects(limiter.pause(randomUUID(), 1, 1, 1), /a pause needs rlserver/);
+  await assert.rejects(limiter.pause(randomUUID(), 10, "1s", "1s"), UnavailableError);
+  await assert.rejects(limiter.wait(key, 10, "1s", { timeoutMs: 0 }), /DeniedError: lost/);
+  assert.equal((await limiter.wait(key, 10, "1s", { failOpen: true })).fallback, true);
+  assert.equal((await limiter.wait(key, 10, "1s")).fallback, false);
 });
 
 test("refund and reset", async (t) => {
@@ -91,7 +86,7 @@ test("refund and reset", async (t) => {
   afterReplies(t, lose);
   await assert.rejects(limiter.refund(key, 2), UnavailableError);
   assert.deepEqual([await limiter.refund(key, 10), await limiter.refund(key, 1)], [3, 0]);
-  await limiter.pause(key, 1, 1, "1h");
+  await limiter.pause(key, 1, "1s", "1h");
   assert.equal(await limiter.reset(key), 1);
   await limiter.check(key, { tier: "py", cost: 5 });
   assert.equal(await limiter.refund(key, 2, { policy: "py-requests", tier: "py" }), 2);
@@ -99,12 +94,25 @@ test("refund and reset", async (t) => {
 });
 
 test("mistakes name the argument", async () => {
-  await assert.rejects(limiter.wait("k", 1, 1, { timeoutMs: NaN }), /InvalidError: timeoutMs/);
-  await assert.rejects(limiter.wait("k", 1, 1, { signal: new AbortController() }), /InvalidError: signal/);
-  await assert.rejects(limiter.pause("k", 1, 1, null), /InvalidError: duration/);
-  await assert.rejects(limiter.pause("k", 1, 1, 1, { cost: 1 }), /InvalidError: unknown option 'cost'/);
+  await assert.rejects(limiter.wait("k", 1, "1s", { timeoutMs: NaN }), /InvalidError: timeoutMs/);
+  await assert.rejects(limiter.wait("k", 1, "1s", { signal: new AbortController() }), /InvalidError: signal/);
+  await assert.rejects(limiter.pause("k", 1, "1s", null), /InvalidError: duration/);
+  await assert.rejects(limiter.pause("k", 1, "1s", "1s", { cost: 1 }), /InvalidError: unknown option 'cost'/);
   await assert.rejects(limiter.refund("k", -1), /InvalidError: units/);
   await assert.rejects(limiter.reset("k", { tier: "py" }), /InvalidError: policy/);
+});
+
+test("a duration needs its unit", async () => {
+  const key = randomUUID();
+  for (const number of [60_000, 60, 0.5, 0, "60000", " 60 ", "6e4", 60n]) {
+    const window = /InvalidError: window .*"60s"/;
+    await assert.rejects(limiter.allow(key, 1, number), window);
+    await assert.rejects(limiter.wait(key, 1, number), window);
+    await assert.rejects(limiter.reserve(key, 1, number), window);
+    await assert.rejects(limiter.pause(key, 1, number, "1s"), window);
+    await assert.rejects(limiter.pause(key, 1, "1s", number), /InvalidError: duration .*"60s"/);
+  }
+  assert.equal((await limiter.allow(key, 1, "60s")).resetMs, 60_000);
 });
 
 test("small waits do not starve a large one", async () => {

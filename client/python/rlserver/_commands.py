@@ -95,8 +95,6 @@ class Ask:
     costs: Mapping[str, int] = field(default_factory=dict)
     concurrency: bool = False
     leaky: bool = False
-    # Options of the middleware that a server before 0.4.0 refuses; see Server.call.
-    aliases: Command = field(default_factory=list)
     with_algo: bool = False
 
     def subject(self) -> Command:
@@ -106,12 +104,10 @@ class Ask:
             words += ["ATTR", text("the name of a cost", name), units(name, cost)]
         return words
 
-    def newer(self) -> Command:
-        return [*self.aliases, "WITHALGO"] if self.with_algo else self.aliases
-
     def command(self, *options: str) -> Command:
         cost: Command = [] if self.cost is None else ["COST", units("cost", self.cost)]
-        return [self.name, *self.subject(), *cost, *options]
+        with_algo = ["WITHALGO"] if self.with_algo else []
+        return [self.name, *self.subject(), *cost, *options, *with_algo]
 
     def with_costs(self, cost: int | None, costs: Mapping[str, int] | None) -> "Ask":
         """Return the same request with other costs. An omitted one stays as it is."""

@@ -97,7 +97,7 @@ class Denials:
                     client.next_peek.pop(peek, None)
 
     async def _peek(self, ask: Ask) -> Decision:
-        return read_decision(await self._server.call(ask.command("PEEK"), ask.newer()))
+        return read_decision(await self._server.call(ask.command("PEEK")))
 
 
 def keep(latest: dict[K, V], key: K, value: V, most: int) -> None:

@@ -90,11 +90,11 @@ class Hold:
         command = [*command, "ID", self._id]
         began = time.monotonic()
         try:
-            reply = await self._server.call(command, self._ask.newer())
+            reply = await self._server.call(command)
         except UnavailableError:
             if time.monotonic() - began >= min(self._server.timeout, END_RETRY_SECONDS):
                 raise
-            reply = await self._server.call(command, self._ask.newer())
+            reply = await self._server.call(command)
         self._answered = True
         return read_decision(reply)
 
@@ -135,7 +135,7 @@ class Hold:
         for usage in await self._server.usage(self._ask):  # a decision names only one of the policies
             inspect: Command = ["RL.INSPECT", *self._ask.subject(), "POLICY", usage.policy]
             try:
-                reply = await self._server.call(inspect, self._ask.aliases)
+                reply = await self._server.call(inspect)
             except AccessError:
                 return None
             bucket = read_map(reply or [])

@@ -21,8 +21,8 @@ MAX_VALUE_BYTES = 512
 MAX_QUERY_BYTES = 8192  # the server refuses a longer query if a policy reads it
 ADMISSIONS = "rlserver.admissions"  # in a scope or environ: the allowed questions, the outer one first
 MAX_MOUNTS = 3  # a header can make a prefix of any length
-# Routers take a dot segment for a parameter, and Starlette ignores a final line feed. A server before 0.4.0 does
-# neither, so it would apply the policy of another path.
+# Routers take a dot segment for a parameter, and Starlette ignores a final line feed. Such a path is refused
+# unless a policy denies it.
 MISREAD_PATH = re.compile(rb"/\.\.?(/|$)|\n$")
 TOKEN = re.compile(rb'[^\x00- ",;\x7f-\xff]+')
 
@@ -283,7 +283,7 @@ def escape(path: bytes) -> str:
 
 def api_key(value: bytes) -> bytes:
     """Return APIKEY for a header, in which the server looks for keys. Of a long one, only what may be a key is left."""
-    key = re.sub(rb"(?i)^bearer([ \t]+|$)", b"", value)  # for a server before 0.4.0
+    key = re.sub(rb"(?i)^bearer([ \t]+|$)", b"", value)  # so that its spelling does not matter to Denials
     if len(key) <= MAX_API_KEY_BYTES:
         return key
     tokens = [token for token in dict.fromkeys(TOKEN.findall(value)) if len(token) <= MAX_API_KEY_BYTES]

@@ -79,10 +79,6 @@ class Question:
             arguments += ["URI", self.uri.encode() + (b"?" + self.query if self.query else b"")]
         if self.api_key:
             arguments += ["APIKEY", self.api_key]
-        return replace(
-            ask,
-            arguments=arguments,
-            cost=self.cost,
-            aliases=["ALIAS", " ".join(self.aliases)] if self.aliases else [],
-            with_algo=True,
-        )
+        if self.aliases:
+            arguments += ["ALIAS", " ".join(self.aliases)]
+        return replace(ask, arguments=arguments, cost=self.cost, with_algo=True)

@@ -101,17 +101,6 @@ def test_outage(connect, relay, key):
     assert not limiter.wait(key, 1, 1).fallback
 
 
-def test_an_older_server_gets_no_request_in_place_of_a_pause(connect, key):
-    async def send(command):
-        assert "PAUSE" in command
-        raise InvalidError("unknown option 'PAUSE'")
-
-    limiter = connect()
-    limiter._server._send = send
-    with pytest.raises(InvalidError, match="a pause needs rlserver"):
-        limiter.pause(key, 1, 1, 1)
-
-
 def test_refund_and_reset(connect, relay, key):
     limiter = connect(address=relay.address)
     limiter.allow(key, 10, "365d", cost=5)
@@ -203,9 +192,9 @@ def test_a_denied_call_holds_up_later_ones(settings, key, spent, end):
         with pytest.raises(InvalidError, match="at most 1000"):
             await wait(costs={"tokens": 1001})
         assert await limiter.wait(key + "-other", tier="worker", timeout=0)
-        limiter._server._send = lose
+        limiter._server.call = lose
         assert (await wait(fail_open=True)).fallback
-        del limiter._server._send
+        del limiter._server.call
         small = await start(1)
         assert spent("worker")["worker-tokens"] == 600
         if end == "cancel":
