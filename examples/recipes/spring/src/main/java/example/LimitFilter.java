@@ -18,7 +18,7 @@ import org.springframework.web.filter.OncePerRequestFilter;
 class LimitFilter extends OncePerRequestFilter {
     // Names by API key. A key must not become a client, because clients are shown in clear.
     private static final Map<String, String> CUSTOMERS = Map.of("ada-secret", "ada", "bob-secret", "bob");
-    // Spring routes /items/.. to /items/{id}, but rlserver before 0.4.0 applies only the policy for /.
+    // Spring routes /items/.. to /items/{id}, so a path with a dot segment is refused.
     private static final Pattern DOT_SEGMENT = Pattern.compile("/\\.\\.?(/|$)");
 
     private final Limiter limiter;
