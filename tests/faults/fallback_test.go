@@ -2,6 +2,7 @@ package faults_test
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -167,7 +168,7 @@ func TestFallbackSharesWhatRemains(t *testing.T) {
 // A caller is sent away for longer than a second only if the node knows that the whole limit is used up.
 func TestFallbackReportsOnlyCertainWaits(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
-		s := newTestCluster(t, nil, "--on-error", "local")
+		s := newTestCluster(t, nil, "--on-error", "local", "--http-addr", "127.0.0.1:0")
 		survivor := s.Nodes[0]
 		survivor.Do(t, "RL.POLICY.SET p LIMIT 2 WINDOW 1h")
 		own := s.ClientOf(t, survivor)
@@ -179,7 +180,29 @@ func TestFallbackReportsOnlyCertainWaits(t *testing.T) {
 		c.Expect(t, "RL.ALLOW k 2 1h", "[:0 :1 :0 :1000 :1000]")
 		c.Expect(t, "RL.CHECK "+own, "[:1 ")
 		c.Expect(t, "RL.CHECK "+own, "[:0 :1 :0 :179") // nearly 30 minutes
+		for _, want := range []string{"", "1"} {
+			if got := retryAfter(t, survivor); got != want {
+				t.Errorf("forward-auth has Retry-After %q, want %q", got, want)
+			}
+		}
 	})
+}
+
+// retryAfter returns that header of forward-auth's reply for one visitor.
+func retryAfter(t *testing.T, n *harness.Node) string {
+	t.Helper()
+	url := "http://" + n.HTTPAddr + "/v1/forward-auth?client=address"
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Header = http.Header{"X-Forwarded-For": {"192.0.2.7"}, "X-Forwarded-Method": {"GET"}, "X-Forwarded-Uri": {"/"}}
+	reply, err := servertest.HTTPClient(t).Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reply.Body.Close()
+	return reply.Header.Get("Retry-After")
 }
 
 func TestFallbackForgetsOutdatedDenials(t *testing.T) {
