@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
 func mustAddrPort(s string) netip.AddrPort { return netip.MustParseAddrPort(s) }
@@ -46,11 +48,7 @@ func TestAccess(t *testing.T) {
 		peer           string
 		page, pprof    int
 	}{
-		{"no users, here", nil, "", "", local, ok, ok},
-		{"no users, here, mapped", nil, "", "", mapped, ok, ok},
-		{"no users, elsewhere", nil, "", "", remote, ok, unauthorized},
-		{"no users, a name", nil, "admin", "x", local, ok, ok},
-		{"no users, a name from elsewhere", nil, "admin", "x", remote, ok, forbidden},
+		{"open to admins, mapped", users(RoleAdmin), "", "", mapped, ok, ok},
 		{"open to readers", users(RoleReader), "", "", local, ok, unauthorized},
 		{"open to admins, here", users(RoleAdmin), "", "", local, ok, ok},
 		{"open to admins, elsewhere", users(RoleAdmin), "", "", remote, ok, unauthorized},
@@ -66,7 +64,7 @@ func TestAccess(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			cfg := config(newFakeNode())
 			cfg.Access = test.access
-			s := newServer(t, cfg)
+			s := New(cfg)
 			for path, want := range map[string]int{
 				"/": test.page, "/live": test.page, "/metrics": test.page,
 				"/debug/pprof/": test.pprof, "/debug/pprof/symbol": test.pprof,
@@ -100,7 +98,7 @@ func TestBadCredentials(t *testing.T) {
 		}
 		return Visitor{}
 	}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for _, header := range []string{"Basic", "Basic !!!", "Basic Zm9v", "Bearer abc", "basic  Og==", "Digest x"} {
 		r := httptest.NewRequest(http.MethodGet, "http://localhost/", http.NoBody)
 		r.Header.Set("Authorization", header)
@@ -114,7 +112,7 @@ func TestBadCredentials(t *testing.T) {
 func TestPageShowsOnlyPermittedKeys(t *testing.T) {
 	node := newFakeNode()
 	for i := range 50 {
-		node.asked = append(node.asked, TopKey{fmt.Sprintf("other:%02d", i), 100}, TopKey{fmt.Sprintf("mine:%02d", i), 50})
+		node.asked = append(node.asked, activity.Top{Bucket: fmt.Sprintf("other:%02d", i), Count: 100}, activity.Top{Bucket: fmt.Sprintf("mine:%02d", i), Count: 50})
 	}
 	cfg := config(node)
 	cfg.Access = func(user, _ string) Visitor {
@@ -123,7 +121,7 @@ func TestPageShowsOnlyPermittedKeys(t *testing.T) {
 		}
 		return Visitor{Role: RoleReader}
 	}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for user, want := range map[string][]string{
 		"some": {"mine:00", "mine:01", "mine:09"},
 		"all":  {"other:00", "other:09"},

@@ -1,14 +1,9 @@
 package admin
 
-import (
-	"context"
-	"time"
-
-	"github.com/rlserver/rlserver/internal/report/activity"
-)
+import "github.com/rlserver/rlserver/internal/report/activity"
 
 // TotalsOf returns a node's health and its counters since the start, from which its rates and its
-// history are made. Its type is internal and may change.
+// history are made.
 func TotalsOf(node Node, now int64) activity.Report {
 	s := node.Snapshot()
 	decisions := s.decisions()
@@ -60,42 +55,4 @@ func errorText(err error) string {
 		return ""
 	}
 	return err.Error()
-}
-
-// ownActivity stands in for Config.Activity. It reports only this node, and no buckets of policies.
-type ownActivity struct {
-	node     Node
-	now      func() int64
-	meter    *activity.Meter
-	recorder activity.Recorder
-}
-
-func newOwnActivity(node Node, now func() int64) *ownActivity {
-	o := &ownActivity{node: node, now: now}
-	o.meter = activity.NewMeter(func() activity.Report { return TotalsOf(node, now()) }, node.Snapshot().StartedAt)
-	return o
-}
-
-func (o *ownActivity) health() activity.Health { return TotalsOf(o.node, o.now()).Health[0] }
-
-func (o *ownActivity) mark(elapsed time.Duration) {
-	o.recorder.Record(o.health)
-	if elapsed%activity.MarkInterval == 0 {
-		o.meter.Mark(o.now())
-	}
-}
-
-// Gather implements activity.Source.
-func (o *ownActivity) Gather(context.Context) activity.Report {
-	tops := func(keys []TopKey) (all []activity.Top) {
-		for _, k := range keys {
-			all = append(all, activity.Top{Bucket: k.Key, Count: k.Count})
-		}
-		return all
-	}
-	r := o.meter.Rates(o.now())
-	r.Health = []activity.Health{o.recorder.Record(o.health)}
-	r.Nodes = []string{r.Health[0].Node}
-	r.DeniedKeys, r.AskedKeys = tops(o.node.TopDenied(topFetched)), tops(o.node.TopAsked(topFetched))
-	return r
 }

@@ -20,11 +20,9 @@ func TestEveryChangeIsLogged(t *testing.T) {
 	var log syncBuffer
 	fake := newFakePolicies()
 	cfg := config(newFakeNode())
-	cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
-	cfg.Policies, cfg.Records = fake, fake
-	cfg.Domains = &fakeDomains{}
-	cfg.Access = func(string, string) Visitor { return Visitor{Role: RoleAdmin} }
-	s := newServer(t, cfg)
+	cfg.Ops.Log = slog.New(slog.NewTextHandler(&log, nil))
+	cfg.Ops.Policies, cfg.Ops.Records = fake, fake
+	s := New(cfg)
 	expect := func(request, body, want string) {
 		t.Helper()
 		before := len(log.String())

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/format/backup"
-	"github.com/rlserver/rlserver/policy"
 )
 
 // noBuckets is a cluster without buckets. The tests of internal/cli and tests/cli use real ones.
@@ -24,8 +23,7 @@ func emptyBackup() string {
 
 func TestBackupsNeedAnAdminWithAllKeys(t *testing.T) {
 	_, cfg := newFakeCluster(newFakeNode())
-	cfg.Records, cfg.Domains, cfg.Backups = cfg.Policies.(policy.RecordStore), &fakeDomains{}, noBuckets{}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for user, want := range map[string]int{"": 200, "reader": 403, "team": 403, "stranger": 401} {
 		for _, p := range []probe{{"GET /v1/backup", "", want}, {"PUT /v1/restore", emptyBackup(), want}} {
 			r := p.newRequest()

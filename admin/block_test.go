@@ -48,7 +48,7 @@ func TestLongerBlockStays(t *testing.T) {
 	} {
 		t.Run(query, func(t *testing.T) {
 			c, cfg := newFakeCluster(newFakeNode())
-			s := newServer(t, cfg)
+			s := New(cfg)
 			for _, step := range []struct {
 				length, option string
 				left           time.Duration
@@ -63,7 +63,7 @@ func TestLongerBlockStays(t *testing.T) {
 				{length: "2s", option: "&shorten=true", left: 2 * time.Second},
 			} {
 				fields, messages := postBlock(t, s, query+step.option, fmt.Sprintf(`{"for": %q%s}`, step.length, addresses))
-				expectEnds(t, c, cfg.Now(), step.left)
+				expectEnds(t, c, cfg.Ops.Now(), step.left)
 				if (fields["kept"] == true) != step.kept || strings.Contains(messages, "longer") != step.kept {
 					t.Errorf("%+v: kept is %v, with %s", step, fields["kept"], messages)
 				}
@@ -74,23 +74,23 @@ func TestLongerBlockStays(t *testing.T) {
 
 func TestLongerBlockStaysOnThePage(t *testing.T) {
 	c, cfg := newFakeCluster(newFakeNode())
-	s := newServer(t, cfg)
+	s := New(cfg)
 	postBlock(t, s, "client=192.0.2.7", `{}`)
 	w := browse(s, "", "/v1/block?client=192.0.2.7", "for=2s")
 	expectPage(t, browse(s, "", w.Header().Get("Location"), ""), http.StatusOK,
 		"A longer block stays", "It lasts until it is unblocked", `name="shorten"`)
-	expectEnds(t, c, cfg.Now(), 0)
+	expectEnds(t, c, cfg.Ops.Now(), 0)
 	w = browse(s, "", "/v1/block?client=192.0.2.7", "for=2s&shorten=on")
 	expectPage(t, browse(s, "", w.Header().Get("Location"), ""), http.StatusOK, "The block was stored", "It ends at")
-	expectEnds(t, c, cfg.Now(), 2*time.Second)
+	expectEnds(t, c, cfg.Ops.Now(), 2*time.Second)
 }
 
 // The end of a new block is not when the subject passes again, if another block outlasts it.
 func TestBlockNamesLongerBlocks(t *testing.T) {
 	c, cfg := newFakeCluster(newFakeNode())
 	c.addPolicy(t, policy.Policy{Name: "ban", Block: true, Client: "192.0.2.0/24"})
-	c.addPolicy(t, policy.Policy{Name: "brief", Block: true, Client: "192.0.2.7", Expires: cfg.Now() + 1e9})
-	_, messages := postBlock(t, newServer(t, cfg), "client=192.0.2.7&shorten=true", `{"for": "1m"}`)
+	c.addPolicy(t, policy.Policy{Name: "brief", Block: true, Client: "192.0.2.7", Expires: cfg.Ops.Now() + 1e9})
+	_, messages := postBlock(t, New(cfg), "client=192.0.2.7&shorten=true", `{"for": "1m"}`)
 	if !strings.Contains(messages, "The policy ban blocks it for longer") || strings.Contains(messages, "brief") {
 		t.Errorf("got %s", messages)
 	}
@@ -98,7 +98,7 @@ func TestBlockNamesLongerBlocks(t *testing.T) {
 
 func TestReplacedListCountsItsEntries(t *testing.T) {
 	c, cfg := newFakeCluster(newFakeNode())
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for _, step := range []struct{ body, counts, message string }{
 		{
 			`{"addresses": ["192.0.2.1", "192.0.2.2", "2001:db8::1"]}`,
@@ -129,7 +129,7 @@ func TestReplacedListCountsItsEntries(t *testing.T) {
 
 func TestCutOffListIsRefused(t *testing.T) {
 	c, cfg := newFakeCluster(newFakeNode())
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for _, cut := range []string{"203.0.113.0/2", "203.0.113.0/0", "2001:db8::/4", "2001:db8::1/12"} {
 		w := call(s, "POST /v1/block?list=drop | Content-Type: application/json", `{"addresses": ["192.0.2.7", "`+cut+`"]}`)
 		expectPage(t, w, http.StatusBadRequest, "item 2 of the list: "+cut, "allow_wide=true")
@@ -146,7 +146,7 @@ func TestCutOffListIsRefused(t *testing.T) {
 
 func TestBodiesOfLists(t *testing.T) {
 	c, cfg := newFakeCluster(newFakeNode())
-	s := newServer(t, cfg)
+	s := New(cfg)
 	wide := rangeset.Parse([]string{"0.0.0.0/1"}, address.ParseRange).Text()
 	for body, want := range map[string]string{
 		`{"addresses": ["` + wide + `"]}`:               "0.0.0.0/1 is a large part",

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/testing/servertest/chromium"
 	"github.com/rlserver/rlserver/limit"
@@ -30,7 +31,7 @@ func busyNode() *fakeNode {
 func busyConfig(t *testing.T, node *fakeNode) Config {
 	t.Helper()
 	cfg := config(node)
-	cfg.Policies = strangePolicies(t)
+	cfg.Ops.Policies = strangePolicies(t)
 	return cfg
 }
 
@@ -40,9 +41,7 @@ func TestPageInBrowser(t *testing.T) {
 	b := chromium.Start(t)
 	node := busyNode()
 	cfg := busyConfig(t, node)
-	s := newServer(t, cfg)
-	s.own = nil // no marks, so that the rates stay those since the start
-	url := serveServer(t, s)
+	url := serve(t, cfg)
 	for _, width := range []int{1280, 390} {
 		for _, scheme := range []string{"light", "dark"} {
 			t.Run(fmt.Sprintf("%s %d", scheme, width), func(t *testing.T) {
@@ -78,14 +77,14 @@ func TestPageStaysLive(t *testing.T) {
 	b := chromium.Start(t) // it may skip the test, so it precedes the server
 	node := healthyNode()
 	ln := listen(t)
-	s := newServer(t, config(node))
+	s := New(config(node))
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ln) }()
 	p := b.NewTab(t, 1280, "light")
 	p.Open("http://" + ln.Addr().String() + "/")
 	var ok bool
 	p.Eval(&ok, `window.mark = true`)
-	node.set(func(n *fakeNode) { n.denied = []TopKey{{"<i>new</i>", 5}} })
+	node.set(func(n *fakeNode) { n.denied = []activity.Top{{Bucket: "<i>new</i>", Count: 5}} })
 	p.Until(`document.querySelector(".name")?.textContent === "<i>new</i>"`)
 	p.Eval(&ok, `getSelection().selectAllChildren(document.querySelector(".name")), true`)
 	for _, stopped := range []bool{true, false} {
@@ -137,11 +136,11 @@ func TestRefreshDisturbsNoInput(t *testing.T) {
 	c, cfg := newFakeCluster(node)
 	c.report.MostDenied = []activity.Top{{Policy: "api", Bucket: "<b>", Client: "<b>", Count: 1}}
 	for _, k := range strangeKeys() {
-		c.report.MostDenied = append(c.report.MostDenied, activity.Top{Policy: strings.Repeat("p", 128), Bucket: k.Key, Client: k.Key, Count: 1})
+		c.report.MostDenied = append(c.report.MostDenied, activity.Top{Policy: strings.Repeat("p", 128), Bucket: k.Bucket, Client: k.Bucket, Count: 1})
 	}
 	long := strings.Repeat("w", 500)
 	c.addPolicy(t, policy.Policy{Name: long[:128], Block: true, Client: long, Expires: start + 1e12})
-	c.explained = []Explained{{Rule: c.View().Get(long[:128])}}
+	c.explained = []ops.Explained{{Rule: c.View().Get(long[:128])}}
 	const phone = 390
 	p := chromium.Start(t).NewTab(t, phone, "light")
 	url := serve(t, cfg)

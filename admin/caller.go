@@ -21,7 +21,7 @@ func (s *Server) caller(r *http.Request) ops.Caller {
 		User: "default", Addr: r.RemoteAddr, Entrance: history.HTTP, Batch: r.URL.Query().Get("batch"),
 		Commands: visitor.runs, Patterns: visitor.Sees,
 	}
-	if user, _, ok := r.BasicAuth(); ok && s.cfg.Access != nil {
+	if user, _, ok := r.BasicAuth(); ok {
 		c.User = user
 	}
 	return c

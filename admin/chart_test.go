@@ -58,9 +58,9 @@ func TestChartAfterRestarts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, cfg := newFakeCluster(newFakeNode())
-			cfg.Now = func() int64 { return now }
-			c.report = activity.Report{Health: test.nodes, Nodes: []string{"too-old-for-figures"}}
-			page := browse(newServer(t, cfg), "", "/", "").Body.String()
+			cfg.Ops.Now = func() int64 { return now }
+			c.report = activity.Report{Health: test.nodes, Nodes: []string{"without-figures"}}
+			page := browse(New(cfg), "", "/", "").Body.String()
 			for class, want := range map[string]int{"allowed partial": test.partial, "allowed": test.whole} {
 				line := regexp.MustCompile(`<polyline class="` + class + `" points="(.*?)"`).FindStringSubmatch(page)
 				if got := len(strings.Fields(line[1])); got != want {

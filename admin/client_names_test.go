@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -12,8 +13,8 @@ func TestListsShowNoOtherClients(t *testing.T) {
 	c, cfg := newFakeCluster(newFakeNode())
 	c.addPolicy(t, policy.Policy{Name: "mixed", Block: true, Clients: []string{"team:a", "secret"}})
 	c.addPolicy(t, policy.Policy{Name: "ours", Block: true, Clients: []string{"team:b", "team:c"}})
-	c.explained = []Explained{{Rule: c.View().Get("mixed")}}
-	s := newServer(t, cfg)
+	c.explained = []ops.Explained{{Rule: c.View().Get("mixed")}}
+	s := New(cfg)
 	expectPage(t, browse(s, "", "/?client=team:a", ""), http.StatusOK, "secret")
 	blocks := browse(s, "reader", "/policies", "")
 	expectPage(t, blocks, http.StatusOK, "team:b or team:c")

@@ -33,12 +33,13 @@ func envoyServer(t *testing.T, access func(user, password string) Visitor) (*Ser
 	t.Helper()
 	fake := &fakeDomains{}
 	cfg := config(newFakeNode())
-	cfg.Policies, cfg.Domains, cfg.Access = newFakePolicies(), fake, access
-	return newServer(t, cfg), fake
+	cfg.Ops.Domains = fake
+	cfg.Access = access
+	return New(cfg), fake
 }
 
 func TestEnvoyAPI(t *testing.T) {
-	s, fake := envoyServer(t, nil)
+	s, fake := envoyServer(t, everybodyIsAdmin)
 	const (
 		unchanged = `{"added":[],"changed":[],"deleted":[],"warnings":[]}`
 		exported  = "domain: a # first\n---\ndomain: b\n"
@@ -76,7 +77,7 @@ func TestEnvoyAPI(t *testing.T) {
 }
 
 func TestEnvoyAPIWithoutMajority(t *testing.T) {
-	s, fake := envoyServer(t, nil)
+	s, fake := envoyServer(t, everybodyIsAdmin)
 	call(s, "PUT /v1/envoy", "domain: a")
 	call(s, "PUT /v1/envoy", "domain: b")
 	fake.writeErr = policy.ErrOutcomeUnknown
@@ -99,8 +100,5 @@ func TestEnvoyAPIRights(t *testing.T) {
 		if got := [2]int{call(s, "GET /v1/envoy"+login, "").Code, call(s, "PUT /v1/envoy"+login, "[]").Code}; got != want {
 			t.Errorf("role %d: GET and PUT got %v, want %v", role, got, want)
 		}
-	}
-	if s, _ := policyServer(t); call(s, "GET /v1/envoy", "").Code != http.StatusNotFound {
-		t.Error("the route exists without Config.Domains")
 	}
 }

@@ -87,7 +87,7 @@ func judgeCluster(
 	}
 	if len(unknown) > 0 {
 		f.note(adminapi.TopicMembers, "", "Disk, memory, fallbacks and history are unknown for "+strings.Join(unknown, ", "),
-			"Upgrade nodes that run 0.2.0 or older. If a gateway stays unknown, check its network.")
+			"If a gateway stays unknown, check its network.")
 	}
 	slices.SortStableFunc(f, func(a, b adminapi.Finding) int { return oneIf(a.Note) - oneIf(b.Note) })
 	return f
@@ -129,8 +129,7 @@ func (f *findings) judgeMembers(status *adminapi.Status, report *activity.Report
 		switch {
 		case n.Role == adminapi.RoleGateway || !n.Alive:
 		case silent:
-			f.note(adminapi.TopicMembers, n.Name, "did not report in time",
-				"Check its load and its network, or upgrade it if it runs 0.1.0.")
+			f.note(adminapi.TopicMembers, n.Name, "did not report in time", "Check its load and its network.")
 		case !n.Serves && n.Slots > 0 && status.Leader != "": // without a leader, no member has a lease for long
 			f.add(adminapi.TopicMembers, n.Name, "has no lease, so it cannot serve its slots",
 				"Check its load and its network to the voters.")

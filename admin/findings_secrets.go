@@ -46,8 +46,8 @@ func (f *findings) judgeSecrets(report *activity.Report) {
 			changes[subject].add(h, s)
 		}
 	}
-	for _, name := range report.Nodes { // every version that reports its secrets also reports its openness
-		if !slices.ContainsFunc(report.Health, func(h activity.Health) bool { return h.Node == name && h.Openness != 0 }) {
+	for _, name := range report.Nodes { // a report that is too long lacks the health of some
+		if !slices.ContainsFunc(report.Health, func(h activity.Health) bool { return h.Node == name }) {
 			unknown = append(unknown, name)
 		}
 	}
@@ -123,7 +123,7 @@ func (c *secretChange) describe(unknown []string) string {
 func (c *secretChange) advice(unknown []string) string {
 	switch {
 	case len(unknown) > 0:
-		return "If you are changing it, first start or upgrade the nodes of which nothing is known."
+		return "If you are changing it, first start the nodes of which nothing is known."
 	case len(c.versions) > 1:
 		return "If you are changing it, this round is not complete. Give all of them the same values, and send SIGHUP."
 	case len(c.callers) > 0 && c.nodes[oldPasswordFirst] == nil:

@@ -13,7 +13,7 @@ import (
 // judgePasswords reports the members that lack a password which another member has. A gateway often has none on
 // purpose, because it serves only its own machine and can change nothing.
 func (f *findings) judgePasswords(all []activity.Health) {
-	members := slices.DeleteFunc(slices.Clone(all), func(h activity.Health) bool { return h.Gateway || h.Openness == 0 })
+	members := slices.DeleteFunc(slices.Clone(all), func(h activity.Health) bool { return h.Gateway })
 	for _, h := range members {
 		i := slices.IndexFunc(members, func(other activity.Health) bool { return other.Openness < h.Openness })
 		if i < 0 {

@@ -173,10 +173,8 @@ func (s *Server) recordAuthFailure(r *http.Request) {
 	const maxLogged = 64 // bytes of the user name to log
 	user, _, _ := r.BasicAuth()
 	s.refused.password.Add(1)
-	if s.cfg.AuthFailed != nil {
-		s.cfg.AuthFailed(user, r.RemoteAddr)
-	}
-	s.cfg.Log.Warn("authentication over HTTP failed", "user", display.Readable(user[:min(len(user), maxLogged)]), "addr", r.RemoteAddr)
+	s.cfg.AuthFailed(user, r.RemoteAddr)
+	s.ops.Log.Warn("authentication over HTTP failed", "user", display.Readable(user[:min(len(user), maxLogged)]), "addr", r.RemoteAddr)
 }
 
 // permissions returns what the sender of r may access, and whether r has Basic credentials. A
@@ -184,8 +182,6 @@ func (s *Server) recordAuthFailure(r *http.Request) {
 func (s *Server) permissions(r *http.Request) (v Visitor, hasCredentials bool) {
 	user, password, hasCredentials := r.BasicAuth()
 	switch {
-	case s.cfg.Access == nil:
-		v.Role = RoleAdmin
 	case hasCredentials && user == "":
 		// Deny credentials with an empty user name, which Config.Access would treat as anonymous.
 		return Visitor{}, true

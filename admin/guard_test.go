@@ -23,7 +23,7 @@ func serveRequest(s *Server, r *http.Request, peer, local string) *httptest.Resp
 func TestHost(t *testing.T) {
 	cfg := config(newFakeNode())
 	cfg.Hosts = []string{"limits.example.com", "192.0.2.7"}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for _, test := range []struct {
 		host  string
 		local string
@@ -67,7 +67,7 @@ func TestHost(t *testing.T) {
 }
 
 func TestOrigin(t *testing.T) {
-	s := newServer(t, config(newFakeNode()))
+	s := New(config(newFakeNode()))
 	for _, test := range []struct {
 		name   string
 		header http.Header
@@ -105,7 +105,7 @@ func TestOrigin(t *testing.T) {
 }
 
 func TestMethodsAndBodies(t *testing.T) {
-	s := newServer(t, config(newFakeNode()))
+	s := New(config(newFakeNode()))
 	for _, test := range []struct {
 		method, body string
 		status       int
@@ -137,7 +137,7 @@ func TestMethodsAndBodies(t *testing.T) {
 func TestSecurityHeaders(t *testing.T) {
 	cfg := config(newFakeNode())
 	cfg.Access = func(string, string) Visitor { return Visitor{} }
-	for name, s := range map[string]*Server{"open": newServer(t, config(newFakeNode())), "closed": newServer(t, cfg)} {
+	for name, s := range map[string]*Server{"open": New(config(newFakeNode())), "closed": New(cfg)} {
 		for _, path := range []string{"/", "/live", "/metrics", "/healthz", "/page.js", "/debug/pprof/", "/nothing"} {
 			w := serveRequest(s, httptest.NewRequest(http.MethodGet, "http://localhost"+path, http.NoBody), "127.0.0.1:5000", "127.0.0.1:8379")
 			csp := w.Header().Get("Content-Security-Policy")

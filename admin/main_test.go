@@ -13,7 +13,9 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/internal/report/denylog"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -26,15 +28,16 @@ const start = int64(1_700_000_000e9)
 type fakeNode struct {
 	mu            sync.Mutex
 	snapshot      Snapshot
-	denied, asked []TopKey
+	denied, asked []activity.Top
 	policies      []PolicyCount
 	ready, live   error
+	recorder      activity.Recorder
 }
 
 func newFakeNode() *fakeNode {
 	n := &fakeNode{}
 	n.snapshot = Snapshot{
-		Version: "1.2.3", Node: "node-1", Addr: "127.0.0.1:7379", StartedAt: start,
+		Version: "1.2.3", Node: "node-1", StartedAt: start,
 		Commands: []CommandCount{{Name: "client|list", Calls: 3, Rejected: 2, Failed: 1}, {Name: "rl.allow", Calls: 70}},
 		Errors:   []Count{{"ERR", 4}, {"NOAUTH", 1}},
 		Clients:  2, MaxClients: 10_000, Accepted: 5,
@@ -82,13 +85,16 @@ func (n *fakeNode) Snapshot() Snapshot {
 	return s
 }
 
-func (n *fakeNode) TopDenied(most int) []TopKey { return n.top(&n.denied, most) }
-func (n *fakeNode) TopAsked(most int) []TopKey  { return n.top(&n.asked, most) }
-
-func (n *fakeNode) top(keys *[]TopKey, most int) []TopKey {
+// report returns the node's health, its rates since the start, and its busiest keys.
+func (n *fakeNode) report(now int64) activity.Report {
+	totals := func() activity.Report { return TotalsOf(n, now) }
+	r := activity.NewMeter(totals, start).Rates(now)
+	r.Health = []activity.Health{n.recorder.Record(func() activity.Health { return totals().Health[0] })}
+	r.Nodes = []string{r.Health[0].Node}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.Clone((*keys)[:min(most, len(*keys))])
+	r.DeniedKeys, r.AskedKeys = n.denied, n.asked
+	return r
 }
 
 func (n *fakeNode) PolicyCounts() []PolicyCount {
@@ -109,25 +115,39 @@ func (n *fakeNode) Live() error {
 	return n.live
 }
 
-// config returns a configuration for n with a clock fixed at one minute after the node's start.
+// config returns a configuration for n with a clock fixed at one minute after the node's start. Its stores are empty,
+// and everybody is an admin.
 func config(n *fakeNode) Config {
-	return Config{Node: n, Now: func() int64 { return start + 60e9 }, Log: slog.New(slog.DiscardHandler)}
+	c := &fakeCluster{fakePolicies: newFakePolicies()}
+	accept := func(_ string, done func(error)) { done(nil) }
+	core := &ops.Core{
+		Stores:      ops.Stores{Policies: c, Records: c, Domains: &fakeDomains{}},
+		Now:         func() int64 { return start + 60e9 },
+		Log:         slog.New(slog.DiscardHandler),
+		Go:          func(work func()) { go work() },
+		Buckets:     c,
+		Backups:     noBuckets{},
+		Missing:     func() activity.Missing { return activity.Missing{} },
+		Denials:     func([]denylog.ID, []string) ([]denylog.Run, []string) { return nil, nil },
+		NodeChanges: map[string]ops.NodeChange{"drain": accept, "undrain": accept, "remove": accept},
+	}
+	core.Activity = func(done func(activity.Report)) { done(n.report(core.Now())) }
+	return Config{
+		Node:        n,
+		Ops:         core,
+		ClientUsage: func(context.Context, string) ([]activity.Usage, error) { return nil, nil },
+		Access:      everybodyIsAdmin,
+		AuthFailed:  func(_, _ string) {},
+	}
 }
 
-func newServer(t *testing.T, cfg Config) *Server {
-	t.Helper()
-	s, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
+func everybodyIsAdmin(_, _ string) Visitor { return Visitor{Role: RoleAdmin} }
 
 // serve runs an admin server on a free loopback port until the test ends. It returns the base URL
 // without a trailing slash.
 func serve(t *testing.T, cfg Config) string {
 	t.Helper()
-	return serveServer(t, newServer(t, cfg))
+	return serveServer(t, New(cfg))
 }
 
 func serveServer(t *testing.T, s *Server) string {

@@ -186,7 +186,7 @@ func withPolicies(node *fakeNode, counts ...PolicyCount) Config {
 		policies.Set(&policy.Policy{Name: c.Name, Limit: 1, Window: 1e9, Client: client}, nil, func(uint64, error) {})
 	}
 	node.set(func(n *fakeNode) { n.policies = counts })
-	cfg.Policies = policies
+	cfg.Ops.Policies = policies
 	return cfg
 }
 
@@ -226,7 +226,7 @@ func TestPoliciesAsLabels(t *testing.T) {
 func TestKeysAddNoSeries(t *testing.T) {
 	node, policies := newFakeNode(), newFakePolicies()
 	cfg := config(node)
-	cfg.Policies = policies
+	cfg.Ops.Policies = policies
 	url := serve(t, cfg)
 	series := func() (names []string) {
 		for _, line := range scrape(t, url) {
@@ -239,7 +239,7 @@ func TestKeysAddNoSeries(t *testing.T) {
 		n.snapshot.Keys, n.snapshot.Specs = 1_000_000, 1_000
 		n.denied, n.asked = strangeKeys(), strangeKeys()
 		for i := range 1000 {
-			n.asked = append(n.asked, TopKey{fmt.Sprint("key-", i), 1})
+			n.asked = append(n.asked, activity.Top{Bucket: fmt.Sprint("key-", i), Count: 1})
 			n.policies = append(n.policies, PolicyCount{Name: fmt.Sprint("policy-", i), Decisions: 1})
 		}
 		n.snapshot.Cluster.Members = append(n.snapshot.Cluster.Members, Member{Name: "another"})
@@ -258,7 +258,7 @@ func TestInvalidLabelValues(t *testing.T) {
 	node := newFakeNode()
 	var log syncBuffer
 	cfg := config(node)
-	cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+	cfg.Ops.Log = slog.New(slog.NewTextHandler(&log, nil))
 	node.set(func(n *fakeNode) {
 		n.snapshot.Errors = []Count{{"E\"R\nR", 1}, {"\xff\xfe", 2}, {"\xfe\xff", 3}, {"TWICE", 4}, {"TWICE", 5}}
 	})
@@ -288,7 +288,7 @@ func TestRefusalsAreCounted(t *testing.T) {
 		}
 		return Visitor{Role: RoleReader}
 	}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	request := func(path, host, origin string) string {
 		r := newRequest(path, host)
 		if origin != "" {
@@ -316,7 +316,7 @@ func someRisks() activity.Risks {
 
 func TestBackupInTheFutureDoesNotCount(t *testing.T) {
 	s, _ := describedServer(t)
-	now := uint64(s.cfg.Now() / 1e9)
+	now := uint64(s.ops.Now() / 1e9)
 	for noted, want := range map[uint64]uint64{now: now, now + 3600: 0} {
 		s.ops.LastBackup = func() uint64 { return noted }
 		if got := s.read().lastBackup; got != want {

@@ -662,7 +662,7 @@ paths:
     get:
       operationId: backup
       summary: Return a backup of the whole cluster, as rlserver backup writes it. It needs @admin and ~*.
-      description: A gateway, or a cluster with a member before 0.3.0, answers 409.
+      description: A gateway answers 409.
       parameters:
         - $ref: "#/components/parameters/Incomplete"
       responses:
@@ -695,7 +695,7 @@ paths:
       summary: Load a backup. It needs @admin and ~*.
       description: |
         The whole body is checked first. After a 504, some of it may have been restored, and the request can be
-        repeated. A gateway, or a cluster with a member before 0.3.0, answers 409.
+        repeated. A gateway answers 409.
       parameters:
         - $ref: "#/components/parameters/DryRun"
         - $ref: "#/components/parameters/Batch"
@@ -957,7 +957,7 @@ components:
         serves: {type: boolean, description: It is a member that is alive and holds a lease.}
         figures:
           type: object
-          description: Absent if the node did not report, or is too old to.
+          description: Absent if the node did not report.
           additionalProperties: false
           properties:
             version: {type: string}

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -17,7 +16,6 @@ import (
 	"github.com/getkin/kin-openapi/routers/legacy"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -27,25 +25,17 @@ func describedServer(t *testing.T) (*Server, *openapi3.T) {
 	t.Helper()
 	c, cfg := newFakeCluster(busyNode())
 	c.report = activity.Report{Health: []activity.Health{{Node: "node-1"}}, AskedKeys: []activity.Top{{Bucket: "k"}}}
-	cfg.Access = nil
-	cfg.Records = cfg.Policies.(policy.RecordStore)
-	cfg.Domains = &fakeDomains{}
-	cfg.Usage = func(_ context.Context, _, cursor string) (activity.UsagePage, error) {
+	cfg.Access = everybodyIsAdmin
+	c.usage = func(cursor string) activity.UsagePage {
 		if cursor == "1" {
-			return activity.UsagePage{}, nil
+			return activity.UsagePage{}
 		}
-		return activity.UsagePage{Usage: []activity.Usage{{Bucket: "acme", Limit: 5, Used: 1}}, Next: "1"}, nil
+		return activity.UsagePage{Usage: []activity.Usage{{Bucket: "acme", Limit: 5, Used: 1}}, Next: "1"}
 	}
-	cfg.Backups = noBuckets{}
-	cfg.Ops = newServer(t, cfg).ops
+	c.previous.Usage = []activity.Usage{{Previous: &activity.Window{Limit: 5, Used: 1}}}
 	cfg.Ops.NoteBackup = func() {}
-	accept := func(_ string, done func(error)) { done(nil) }
-	cfg.Ops.NodeChanges = map[string]ops.NodeChange{"drain": accept, "undrain": accept, "remove": accept}
-	s := newServer(t, cfg)
-	s.ops.History = newOneChange("acme")
-	s.ops.ListPrevious = func(context.Context, string, string) (activity.UsagePage, error) {
-		return activity.UsagePage{Usage: []activity.Usage{{Previous: &activity.Window{Limit: 5, Used: 1}}}}, nil
-	}
+	cfg.Ops.History = newOneChange("acme")
+	s := New(cfg)
 	doc, err := openapi3.NewLoader().LoadFromData(call(s, "GET /v1/openapi.yaml", "").Body.Bytes())
 	if err == nil {
 		err = doc.Validate(t.Context())

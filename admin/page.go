@@ -18,12 +18,8 @@ import (
 //go:embed web
 var web embed.FS
 
-// Without Config.Activity, the status page fetches the top topFetched keys. A list shows the first
-// topShown that the user may see.
-const (
-	topShown   = 10
-	topFetched = 100
-)
+// topShown is the number of keys in a list, of those that the user may see.
+const topShown = 10
 
 // page serves the HTML status page.
 type page struct {
@@ -79,7 +75,7 @@ func (p *page) render(w http.ResponseWriter, r *http.Request, name string, faile
 	}
 	var out bytes.Buffer
 	if err := p.template.ExecuteTemplate(&out, name, v); err != nil {
-		p.server.cfg.Log.Error("cannot render the status page", "err", err)
+		p.server.ops.Log.Error("cannot render the status page", "err", err)
 		writeText(w, http.StatusInternalServerError, "cannot render the status page; see the server log")
 		return
 	}
@@ -116,7 +112,7 @@ type view struct {
 	Undo      *undoPanel // nil unless the user has asked for the plan of an undo
 	Undone    string     // the result of the undo that the user has just made
 
-	Search     *adminapi.Subject // values of the search box; nil if the page has none
+	Search     *adminapi.Subject // values of the search box
 	Client     *clientPanel      // nil unless the user has searched for a client
 	Searching  bool              // the URL has a search, which may be empty
 	HasRecords bool              // an API key can find a client
@@ -130,13 +126,11 @@ func (s *Server) view(r *http.Request) *view {
 	limits := s.limitsFor(s.caller(r))
 	caller, policies := limits.caller, limits.policies
 	snapshot, report := s.gather(r.Context())
-	now := s.cfg.Now()
+	now := s.ops.Now()
 	v := &view{Status: newStatus(&snapshot, &report, limits, now)}
 	name, live := viewName(r), r.URL.Path == "/live"
 	q := s.pageSearch(r)
-	if s.managesClients() {
-		s.addIncident(v, r, q, &report)
-	}
+	s.addIncident(v, r, q, &report)
 	switch name {
 	case "policies":
 		v.Policies = newPoliciesView(&report, limits, now)

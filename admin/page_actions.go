@@ -16,7 +16,7 @@ import (
 	"github.com/rlserver/rlserver/internal/ops"
 )
 
-// clientPath is the prefix of the routes to which the forms of release 0.2.0 post.
+// clientPath is the prefix of the routes to which only the page's forms post.
 const clientPath = "/client/"
 
 const maxFormBody = 1 << 10 // bytes
@@ -24,13 +24,8 @@ const maxFormBody = 1 << 10 // bytes
 // formRoutes registers the routes that only the page uses, such as the one that asks for an admin's password.
 func (p *page) formRoutes(mux *http.ServeMux) {
 	s := p.server
-	for _, action := range []ops.Action{ops.Block, ops.Unblock, ops.Reset} {
-		mux.Handle("POST "+clientPath+string(action), s.require(mayDo(action), p.post(action)))
-	}
-	if s.ops.Records != nil {
-		mux.Handle("POST "+grantFormPath, s.require(mayDo(ops.Grant), p.postWith(ops.Grant, s.grantByForm)))
-		mux.Handle("POST "+planFormPath, s.require(mayDo(ops.ChangeClient), p.postWith(ops.ChangeClient, s.changePlanByForm)))
-	}
+	mux.Handle("POST "+grantFormPath, s.require(mayDo(ops.Grant), p.postWith(ops.Grant, s.grantByForm)))
+	mux.Handle("POST "+planFormPath, s.require(mayDo(ops.ChangeClient), p.postWith(ops.ChangeClient, s.changePlanByForm)))
 	mux.Handle("POST "+findPath, p.guarded(p.findByKey))
 	mux.Handle("POST "+historyPath, p.guarded(p.postUndo)) // each edit needs its own commands
 	mux.HandleFunc("/login", func(w http.ResponseWriter, r *http.Request) {
@@ -43,16 +38,13 @@ func (p *page) formRoutes(mux *http.ServeMux) {
 	})
 }
 
-// managesClients reports whether the status page can explain, block and reset clients.
-func (s *Server) managesClients() bool { return s.ops.Policies != nil && s.ops.Clients != nil }
-
 // postsAction reports whether r is a POST that asks for an action of ops.Core.Act, or goes to a route of the page.
 func (s *Server) postsAction(r *http.Request) bool {
 	routes := []string{
 		adminapi.BlockPath, adminapi.UnblockPath, adminapi.ExemptPath, adminapi.UnexemptPath, adminapi.ResetPath,
 	}
-	return s.managesClients() && r.Method == http.MethodPost &&
-		(takesOnlyForms(r.URL.Path) || slices.Contains(routes, r.URL.Path))
+	isAction := takesOnlyForms(r.URL.Path) || slices.Contains(routes, r.URL.Path)
+	return r.Method == http.MethodPost && isAction
 }
 
 func takesOnlyForms(path string) bool {

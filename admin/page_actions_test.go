@@ -15,38 +15,58 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
-// fakeCluster implements Clients and activity.Source with values that the test sets.
+// fakeCluster implements ops.Buckets with values that the test sets.
 type fakeCluster struct {
 	*fakePolicies
 	report    activity.Report
-	explained []Explained
-	reset     []string // the clients that were reset
+	explained []ops.Explained
+	usage     func(from string) activity.UsagePage // nil if no bucket is in use
+	previous  activity.UsagePage
+	reset     []string // the buckets that were reset
 	log       syncBuffer
 }
 
-func (c *fakeCluster) Gather(context.Context) activity.Report {
-	return c.report
-}
-
-func (c *fakeCluster) Explain(context.Context, *policy.Request) ([]Explained, error) {
+func (c *fakeCluster) Explain(context.Context, *policy.Request) ([]ops.Explained, error) {
 	return c.explained, nil
 }
 
-func (c *fakeCluster) ResetClient(_ context.Context, about *policy.Request) (int64, error) {
-	c.reset = append(c.reset, string(about.Client))
-	return 2, nil
+func (c *fakeCluster) InspectBucket(_ context.Context, name bucketname.Name) (bucketname.State, error) {
+	return bucketname.State{Name: name, Decision: limit.Decision{Allowed: 1}}, nil
+}
+
+func (c *fakeCluster) ResetBucket(_ context.Context, name bucketname.Name) (bool, error) {
+	if name.Policy == "" { // the tests have no keys of RL.ALLOW
+		return false, nil
+	}
+	c.reset = append(c.reset, name.Bucket)
+	return true, nil
+}
+
+func (c *fakeCluster) ListUsage(_ context.Context, _, from string) (activity.UsagePage, error) {
+	if c.usage == nil {
+		return activity.UsagePage{}, nil
+	}
+	return c.usage(from), nil
+}
+
+func (c *fakeCluster) ListPrevious(context.Context, string, string) (activity.UsagePage, error) {
+	return c.previous, nil
 }
 
 // newFakeCluster returns a cluster and a configuration that serves it. Requests without a password
 // come from an admin. The users "reader" and "team" see only clients that start with "team:".
 func newFakeCluster(node *fakeNode) (*fakeCluster, Config) {
-	c, cfg := &fakeCluster{fakePolicies: newFakePolicies()}, config(node)
-	cfg.Policies, cfg.Clients, cfg.Activity, cfg.Log = c, c, c, slog.New(slog.NewTextHandler(&c.log, nil))
+	cfg := config(node)
+	c := cfg.Ops.Buckets.(*fakeCluster)
+	cfg.Ops.Activity = func(done func(activity.Report)) { done(c.report) }
+	cfg.Ops.Log = slog.New(slog.NewTextHandler(&c.log, nil))
 	cfg.Access = func(user, _ string) Visitor {
 		team := func(key string) bool { return strings.HasPrefix(key, "team:") }
 		return map[string]Visitor{
@@ -90,8 +110,8 @@ func expectPage(t *testing.T, w *httptest.ResponseRecorder, status int, texts ..
 
 func TestFormsRefuseOtherSites(t *testing.T) {
 	c, cfg := newFakeCluster(newFakeNode())
-	cfg.Access = nil
-	s := newServer(t, cfg)
+	cfg.Access = everybodyIsAdmin
+	s := New(cfg)
 	for _, header := range []http.Header{
 		{},
 		{"Origin": {"null"}},
@@ -99,29 +119,31 @@ func TestFormsRefuseOtherSites(t *testing.T) {
 		{"Sec-Fetch-Site": {"cross-site"}, "Sec-Fetch-Mode": {"navigate"}, "Sec-Fetch-Dest": {"document"}},
 		{"Sec-Fetch-Site": {"same-site"}, "Sec-Fetch-Mode": {"navigate"}, "Sec-Fetch-Dest": {"document"}},
 	} {
-		for _, path := range []string{"/client/block", "/client/unblock", "/client/reset", "/v1/block", "/v1/unblock", "/v1/reset", "/history"} {
+		for _, path := range []string{grantFormPath, planFormPath, findPath, "/v1/block", "/v1/unblock", "/v1/reset", "/history"} {
 			r := newPost(path+"?client=a", "for=1h")
 			maps.Copy(r.Header, header)
 			expectPage(t, serveRequest(s, r, "127.0.0.1:5000", "127.0.0.1:8379"), http.StatusForbidden, "cross-origin")
 		}
 	}
-	expectPage(t, browse(s, "", "/client/block?client=a&for=1h", ""), http.StatusNotFound)
+	expectPage(t, browse(s, "", "/v1/block?client=a&for=1h", ""), http.StatusMethodNotAllowed)
 	if c.View().Len() > 0 || len(c.reset) > 0 {
 		t.Error("a refused request changed something")
 	}
-	r := newPost("/client/reset?client=a", "")
+	r := newPost("/v1/reset?client=a", "")
 	r.Header.Set("Origin", "http://localhost") // without TLS, browsers send Sec-Fetch-Site only to loopback
 	expectPage(t, serveRequest(s, r, "127.0.0.1:5000", "127.0.0.1:8379"), http.StatusSeeOther)
 }
 
 func TestFormsNeedAnAdmin(t *testing.T) {
 	c, cfg := newFakeCluster(newFakeNode())
-	s := newServer(t, cfg)
+	c.addPolicy(t, policy.Policy{Name: "api"})
+	c.addPolicy(t, policy.Policy{Name: "search", Scope: "search"})
+	s := New(cfg)
 	for _, action := range []string{"block", "unblock", "reset"} {
-		expectPage(t, browse(s, "reader", clientPath+action+"?client=team:a", "for=1h"), http.StatusForbidden)
-		expectPage(t, browse(s, "team", clientPath+action+"?client=other", "for=1h"), http.StatusForbidden, "key patterns")
+		expectPage(t, browse(s, "reader", "/v1/"+action+"?client=team:a", "for=1h"), http.StatusForbidden)
+		expectPage(t, browse(s, "team", "/v1/"+action+"?client=other", "for=1h"), http.StatusForbidden, "key patterns")
 	}
-	if c.View().Len() > 0 || len(c.reset) > 0 {
+	if c.View().Len() > 2 || len(c.reset) > 0 {
 		t.Error("a refused request changed something")
 	}
 	w := browse(s, "reader", "/?client=team:a", "")
@@ -131,9 +153,9 @@ func TestFormsNeedAnAdmin(t *testing.T) {
 	expectPage(t, browse(s, "reader", "/login?client=team:a", ""), http.StatusUnauthorized)
 	expectPage(t, browse(s, "team", "/login?client=team:a", ""), http.StatusSeeOther, `"/?client=team%3Aa"`)
 
-	w = browse(s, "team", "/client/reset?client=team:a", "-")
+	w = browse(s, "team", "/v1/reset?client=team:a", "-")
 	expectPage(t, browse(s, "team", w.Header().Get("Location"), ""), http.StatusOK, "Buckets reset: 2")
-	if want := "action=reset user=team addr=127.0.0.1:5000 client=team:a buckets=2 audit=true"; !strings.Contains(c.log.String(), want) {
+	if want := "action=reset user=team addr=127.0.0.1:5000 client=team:a buckets=2 named="; !strings.Contains(c.log.String(), want) {
 		t.Errorf("the log lacks %q:\n%s", want, c.log.String())
 	}
 }
@@ -159,12 +181,12 @@ func TestBlockWinsAndReplacesNoPolicy(t *testing.T) {
 			for _, p := range test.existing {
 				c.addPolicy(t, p)
 			}
-			s := newServer(t, cfg)
+			s := New(cfg)
 			for _, form := range []string{"for=1h", "for=2m&shorten=on"} { // the second block replaces the first
-				expectPage(t, browse(s, "", adminapi.Subject{Client: test.client}.URL("/client/block"), form), http.StatusSeeOther)
+				expectPage(t, browse(s, "", adminapi.Subject{Client: test.client}.URL("/v1/block"), form), http.StatusSeeOther)
 			}
-			picks := c.View().Resolve(&policy.Request{Client: []byte(test.client), Tier: []byte("t"), Now: cfg.Now()}, nil)
-			if !slices.ContainsFunc(picks, func(p policy.Pick) bool { return p.Rule.Blocks() && p.Rule.Expires == cfg.Now()+120e9 }) {
+			picks := c.View().Resolve(&policy.Request{Client: []byte(test.client), Tier: []byte("t"), Now: cfg.Ops.Now()}, nil)
+			if !slices.ContainsFunc(picks, func(p policy.Pick) bool { return p.Rule.Blocks() && p.Rule.Expires == cfg.Ops.Now()+120e9 }) {
 				t.Errorf("no block of two minutes decides: %+v", picks)
 			}
 			want := len(test.existing) + 1
@@ -181,16 +203,16 @@ func TestBlockWinsAndReplacesNoPolicy(t *testing.T) {
 
 func TestBlockErrors(t *testing.T) {
 	c, cfg := newFakeCluster(newFakeNode())
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for _, length := range []string{"", "0", "-1h", "soon", "366d"} {
-		expectPage(t, browse(s, "", "/client/block?client=a", "for="+length), http.StatusBadRequest, "must be 1s to 365d")
+		expectPage(t, browse(s, "", "/v1/block?client=a", "for="+length), http.StatusBadRequest, "must be 1s to 365d")
 	}
-	expectPage(t, browse(s, "", "/client/block", "for=1h"), http.StatusBadRequest, "enter a client")
+	expectPage(t, browse(s, "", "/v1/block", "for=1h"), http.StatusBadRequest, "enter a client")
 	for _, client := range []string{"\xff", "a\nb", "\u202ea", strings.Repeat("a", policy.MaxValue+1)} {
-		expectPage(t, browse(s, "", adminapi.Subject{Client: client}.URL("/client/block"), "for=1h"), http.StatusBadRequest, "a policy cannot name this client")
+		expectPage(t, browse(s, "", adminapi.Subject{Client: client}.URL("/v1/block"), "for=1h"), http.StatusBadRequest, "a policy cannot name this client")
 	}
 	c.err = policy.ErrNotWritten
-	expectPage(t, browse(s, "", "/client/block?client=a", "for=1h"), http.StatusServiceUnavailable, "block failed")
+	expectPage(t, browse(s, "", "/v1/block?client=a", "for=1h"), http.StatusServiceUnavailable, "block failed")
 	if log := c.log.String(); c.View().Len() > 0 || !strings.Contains(log, `\xff`) || strings.Contains(log, "\u202e") || strings.Count(log, "\n") != 11 {
 		t.Errorf("%d policies; want none, and 11 escaped lines in the log:\n%s", c.View().Len(), log)
 	}
@@ -207,9 +229,9 @@ func TestUnblockDeletesOnlyTheClientsBlocks(t *testing.T) {
 	} {
 		c.addPolicy(t, p)
 	}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for _, want := range []string{"Blocks removed: 2", "nothing was removed"} {
-		w := browse(s, "", "/client/unblock?client=a", "-")
+		w := browse(s, "", "/v1/unblock?client=a", "-")
 		expectPage(t, browse(s, "", w.Header().Get("Location"), ""), http.StatusOK, want)
 	}
 	if view := c.View(); view.Len() != 3 || view.Get("ban") != nil || view.Get("ban-login") != nil {
@@ -222,20 +244,21 @@ func TestClientNamesStayText(t *testing.T) {
 	follow := func(w *httptest.ResponseRecorder, expression string) string {
 		return html.UnescapeString(regexp.MustCompile(expression).FindStringSubmatch(w.Body.String())[1])
 	}
-	for _, k := range append(strangeKeys(), TopKey{Key: ".."}, TopKey{Key: "/"}, TopKey{Key: "%2F%"}, TopKey{Key: " a+b&tier=c#;"}) {
+	for _, k := range append(strangeKeys(), activity.Top{Bucket: ".."}, activity.Top{Bucket: "/"}, activity.Top{Bucket: "%2F%"}, activity.Top{Bucket: " a+b&tier=c#;"}) {
 		c, cfg := newFakeCluster(newFakeNode())
-		c.report.MostDenied = []activity.Top{{Policy: "api", Bucket: k.Key, Client: k.Key, Count: 1}}
+		c.report.MostDenied = []activity.Top{{Policy: "api", Bucket: k.Bucket, Client: k.Bucket, Count: 1}}
 		c.addPolicy(t, policy.Policy{Name: "api"})
-		c.explained = []Explained{{Rule: c.View().Get("api"), Decision: limit.Decision{ResetMS: 1}}}
-		s := newServer(t, cfg)
+		bucket := bucketname.Name{Policy: "api", Bucket: k.Bucket}
+		c.explained = []ops.Explained{{Rule: c.View().Get("api"), Bucket: bucket, Decision: limit.Decision{ResetMS: 1}}}
+		s := New(cfg)
 		w := browse(s, "", follow(browse(s, "", "/", ""), `<td><a href="([^"]*)"`), "")
 		browse(s, "", follow(w, `action="(/v1/reset[^"]*)"`), "-")
-		if !slices.Equal(c.reset, []string{k.Key}) {
-			t.Errorf("reset %q, want %q", c.reset, k.Key)
+		if !slices.Equal(c.reset, []string{k.Bucket}) {
+			t.Errorf("reset %q, want %q", c.reset, k.Bucket)
 		}
 		for _, bad := range []string{"<script>d", "<img src=x", "\x00", "\xff", "\u202e", "\u200b"} {
 			if strings.Contains(w.Body.String(), bad) {
-				t.Errorf("the page of %q has %q", k.Key, bad)
+				t.Errorf("the page of %q has %q", k.Bucket, bad)
 			}
 		}
 	}
@@ -244,11 +267,11 @@ func TestClientNamesStayText(t *testing.T) {
 func TestReadersSeeOnlyTheirClients(t *testing.T) {
 	c, cfg := newFakeCluster(newFakeNode())
 	c.addPolicy(t, policy.Policy{Name: "block:secret", Block: true, Client: "secret"})
-	c.explained = []Explained{{Rule: c.View().Get("block:secret")}}
+	c.explained = []ops.Explained{{Rule: c.View().Get("block:secret")}}
 	tops := []activity.Top{{Policy: "api", Bucket: "secret", Client: "secret"}, {Policy: "api", Bucket: "ip=secret"}, {Policy: "api", Bucket: "team:a", Client: "team:a"}}
 	keys := []activity.Top{{Bucket: "secret"}, {Bucket: "team:key"}}
 	c.report = activity.Report{MostDenied: tops, MostAsked: tops, DeniedKeys: keys, AskedKeys: keys, Policies: []activity.PolicyRate{{Name: "block:secret", Asked: 1}}}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for url, want := range map[string][]string{
 		"/": {"team:a", "team:key"}, "/?client=other": {"key patterns"},
 		"/live": {"team:a", "team:key"}, "/live?client=other": {"key patterns"},
@@ -273,7 +296,7 @@ func TestSubjectsFollowKeyPatterns(t *testing.T) {
 	cfg.Access = func(string, string) Visitor {
 		return Visitor{Role: RoleAdmin, Sees: func(key string) bool { return strings.HasPrefix(key, "10.") }}
 	}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for _, query := range []string{
 		"key=other", "range=10.0.0.0/8", "range=11.0.0.1", "list=drop", "policy=api&bucket=other",
 		"policy=api&bucket=other&client=10.0.0.1", "policy=logins&bucket=address%3D10.0.0.1&client=10.0.0.1",
@@ -303,7 +326,7 @@ func TestTrafficOnThePage(t *testing.T) {
 		MostDenied: []activity.Top{{Policy: "trial", Bucket: "a", Client: "a", Count: 5}},
 		DeniedKeys: []activity.Top{{Bucket: "k", Count: 9}},
 	}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	expectPage(t, browse(s, "", "/", ""), http.StatusOK, "<dd>560</dd>", "<dd>44 %</dd>")
 	expectPage(t, browse(s, "", "/?client=k", ""), http.StatusOK, "a gateway cannot block")
 	expectPage(t, browse(s, "", "/policies", ""), http.StatusOK, "would be 200", ">777<", ">111<", "Shadow policies would deny")
@@ -316,13 +339,13 @@ func TestTrafficOnThePage(t *testing.T) {
 func TestButtonsFollowCommandRules(t *testing.T) {
 	c, cfg := newFakeCluster(newFakeNode())
 	c.addPolicy(t, policy.Policy{Name: "api"})
-	c.explained = []Explained{{Rule: c.View().Get("api"), Decision: limit.Decision{ResetMS: 1}}}
+	c.explained = []ops.Explained{{Rule: c.View().Get("api"), Decision: limit.Decision{ResetMS: 1}}}
 	cfg.Access = func(user, _ string) Visitor {
 		role := map[string]Role{"admin": RoleAdmin, "reader": RoleReader}[user]
 		rule := func(command string) (bool, bool) { return role == RoleReader, command == "rl.reset" }
 		return Visitor{Role: role, CommandRule: rule}
 	}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for user, want := range map[string]string{"admin": "block", "reader": "reset"} {
 		page := browse(s, user, "/?client=a", "").Body.String()
 		buttons := regexp.MustCompile(`<button id="(\w+)"`).FindAllStringSubmatch(page, -1)

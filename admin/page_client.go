@@ -2,7 +2,6 @@ package admin
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -13,30 +12,8 @@ import (
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
-	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/internal/report/display"
-	"github.com/rlserver/rlserver/limit"
-	"github.com/rlserver/rlserver/policy"
 )
-
-// Clients explains and resets the buckets of a client, on whichever nodes own them. Its methods
-// must be safe for concurrent use and return within a bounded time.
-type Clients interface {
-	// Explain returns what each matching policy would do with the request now. It charges nothing.
-	Explain(ctx context.Context, about *policy.Request) ([]Explained, error)
-	// ResetClient fills the buckets of all matching policies, and returns how many were not full.
-	ResetClient(ctx context.Context, about *policy.Request) (int64, error)
-}
-
-// Explained is what one policy would do with a request.
-type Explained struct {
-	Rule      *policy.Rule
-	Bucket    bucketname.Name // optional; its type is internal and may change
-	Decision  limit.Decision
-	Penalized bool // the client exceeded the limit, and the policy's penalty has not ended
-	Unknown   bool // the bucket's owner did not answer, so Decision is not valid
-	Unmatched bool // the policy applies only to other requests of the client
-}
 
 // clientPanel is the view of the status page that explains a subject.
 type clientPanel struct {

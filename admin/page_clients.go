@@ -121,7 +121,7 @@ func (s *Server) listClients(r *http.Request, v *clientsView, report *activity.R
 	defer cancel()
 	caller := s.caller(r)
 	name, from := r.URL.Query().Get("usage"), r.URL.Query().Get("from")
-	if name != "" && s.ops.ListUsage != nil {
+	if name != "" {
 		v.Previous = r.URL.Query().Has("previous")
 		incomplete, _ := boolParameter(r, adminapi.IncompleteParameter) // any other value leaves the refusal
 		s.listBuckets(ctx, v, ops.UsageQuery{Name: name, From: from, Previous: v.Previous, Incomplete: incomplete}, caller)
@@ -143,12 +143,10 @@ func (s *Server) listClients(r *http.Request, v *clientsView, report *activity.R
 		row := clientRow{
 			Name: display.Readable(record.Name), Link: adminapi.Subject{Client: record.Name}.URL("/"), Tier: display.Readable(record.Tier),
 		}
-		if s.cfg.ClientUsage != nil {
-			usage, err := s.cfg.ClientUsage(ctx, record.Name)
-			row.Usage, row.Unknown = mostUsed(s.withAllowedOverage(usage)), err != nil
-		}
+		usage, err := s.cfg.ClientUsage(ctx, record.Name)
+		row.Usage = mostUsed(s.withAllowedOverage(usage))
 		denial, unknown := s.denialOf(ctx, caller, record.Name, report)
-		row.Unknown = row.Unknown || unknown
+		row.Unknown = err != nil || unknown
 		if denial != nil && !row.showsUsedUp(denial.Policy) {
 			row.Denial = denial
 		}
@@ -162,9 +160,6 @@ func (s *Server) listClients(r *http.Request, v *clientsView, report *activity.R
 func (s *Server) denialOf(
 	ctx context.Context, caller ops.Caller, client string, report *activity.Report,
 ) (_ *adminapi.ExplainedRow, unknown bool) {
-	if !s.managesClients() {
-		return nil, false
-	}
 	explanation, err := s.ops.Explain(ctx, caller, ops.Question{Subject: adminapi.Subject{Client: client}, ListReport: report})
 	denying := slices.DeleteFunc(explanation.Rows, func(r adminapi.ExplainedRow) bool { return !r.Denies })
 	if err != nil || len(denying) == 0 {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -14,12 +15,12 @@ import (
 // silentOwner has a shared bucket whose owner answers for no client but "a". For "c", it outlasts the page's timeout.
 type silentOwner struct{ *fakeCluster }
 
-func (c silentOwner) Explain(ctx context.Context, about *policy.Request) ([]Explained, error) {
+func (c silentOwner) Explain(ctx context.Context, about *policy.Request) ([]ops.Explained, error) {
 	switch string(about.Client) {
 	case "a":
 		return nil, nil
 	case "b":
-		return []Explained{{Rule: c.View().Get("shared"), Unknown: true}}, nil
+		return []ops.Explained{{Rule: c.View().Get("shared"), Unknown: true}}, nil
 	}
 	<-ctx.Done()
 	return nil, ctx.Err()
@@ -35,14 +36,14 @@ func TestClientsViewWithASilentOwner(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
-		cfg.Clients = silentOwner{c}
+		cfg.Ops.Buckets = silentOwner{c}
 		cfg.ClientUsage = func(ctx context.Context, _ string) ([]activity.Usage, error) {
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
 			return []activity.Usage{{Policy: "quota", Used: 1, Limit: 9}}, nil
 		}
-		w := browse(newServer(t, cfg), "", "/clients", "")
+		w := browse(New(cfg), "", "/clients", "")
 		expectPage(t, w, http.StatusOK)
 		rows := strings.Split(w.Body.String(), `<tr><th scope="row">`)[1:]
 		for i, want := range []struct{ usage, unknown bool }{{true, false}, {true, true}, {true, true}, {false, true}} {

@@ -24,12 +24,12 @@ func threeNodes() Cluster {
 func TestClusterOnThePage(t *testing.T) {
 	node := newFakeNode()
 	node.set(func(n *fakeNode) { n.snapshot.Cluster = threeNodes() })
-	page := strings.ReplaceAll(render(t, newServer(t, config(node)), "/live?view=nodes"), "\n", "")
+	page := strings.ReplaceAll(render(t, New(config(node)), "/live?view=nodes"), "\n", "")
 	for _, want := range []string{
 		`node-1</bdi> <span class="addr">10.0.0.1:7379</span></th><td>voter</td><td class="good">alive</td>`,
 		`"slots">6,384</td><td data-label="lease">held, 0.78 s margin</td><td data-label="version">1.2.3`,
 		`<td>leader</td><td class="good">draining <span class="addr">replica, 52ms behind</span></td>`,
-		`<td class="bad" data-label="lease">held, 0.12 s margin</td><td colspan="6" class="none">no figures: an older`,
+		`<td class="bad" data-label="lease">held, 0.12 s margin</td><td colspan="6" class="none">no figures: no report in time`,
 		`&lt;script&gt;node&lt;/script&gt;</bdi></th><td>voter</td><td class="bad">unreachable</td>`,
 		`<strong>1,200</strong> slots to hand over from <bdi>node-2</bdi> to <bdi>node-1</bdi>`,
 		`viewBox="0 0 512 1"`, `aria-label="Hash slots by owner; 100 have no owner"`,

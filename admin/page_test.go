@@ -16,18 +16,18 @@ import (
 
 // strangeKeys returns keys that could break a web page: HTML, control characters, invalid UTF-8 and
 // very long text.
-func strangeKeys() []TopKey {
-	return []TopKey{
-		{"user:42", 900},
-		{strings.Repeat("\xff", 512), 800},
-		{"<script>document.title='owned'</script><img src=x onerror=\"document.title='owned'\">", 700},
-		{"line\nbreak\r\ttab \"quotes\" 'too' `and` \x00NUL\x01", 600},
-		{"{tag}:a|b:c", 500},
-		{"\u202egpj.exe ключ \u200b", 400},
-		{`back\slash \n`, 300},
-		{strings.Repeat("long-", 100), 200},
-		{"{{.Node}}${alert(1)}</bdi></table>", 100},
-		{"-->]]></style>&lt;", 1},
+func strangeKeys() []activity.Top {
+	return []activity.Top{
+		{Bucket: "user:42", Count: 900},
+		{Bucket: strings.Repeat("\xff", 512), Count: 800},
+		{Bucket: "<script>document.title='owned'</script><img src=x onerror=\"document.title='owned'\">", Count: 700},
+		{Bucket: "line\nbreak\r\ttab \"quotes\" 'too' `and` \x00NUL\x01", Count: 600},
+		{Bucket: "{tag}:a|b:c", Count: 500},
+		{Bucket: "\u202egpj.exe ключ \u200b", Count: 400},
+		{Bucket: `back\slash \n`, Count: 300},
+		{Bucket: strings.Repeat("long-", 100), Count: 200},
+		{Bucket: "{{.Node}}${alert(1)}</bdi></table>", Count: 100},
+		{Bucket: "-->]]></style>&lt;", Count: 1},
 	}
 }
 
@@ -50,7 +50,7 @@ func render(t *testing.T, s *Server, path string) string {
 func TestKeysOnThePage(t *testing.T) {
 	node := newFakeNode()
 	node.set(func(n *fakeNode) { n.denied, n.asked = strangeKeys(), strangeKeys() })
-	s := newServer(t, config(node))
+	s := New(config(node))
 	for _, path := range []string{"/", "/live", "/clients", "/live?view=clients"} {
 		page := render(t, s, path)
 		if got, want := namesIn(page), strangeNames(); !slices.Equal(got, want) {
@@ -66,7 +66,7 @@ func TestKeysOnThePage(t *testing.T) {
 
 func strangeNames() (names []string) {
 	for _, k := range strangeKeys() {
-		names = append(names, display.Readable(k.Key))
+		names = append(names, display.Readable(k.Bucket))
 	}
 	return names
 }
@@ -80,7 +80,7 @@ func namesIn(page string) (names []string) {
 
 // The status page has no inline scripts or styles, which its Content-Security-Policy would block.
 func TestPageHasNoInlineCode(t *testing.T) {
-	page := render(t, newServer(t, config(newFakeNode())), "/")
+	page := render(t, New(config(newFakeNode())), "/")
 	for _, bad := range []string{"style=", "<style", "javascript:", " onload=", " onclick=", "http://", "https://"} {
 		if strings.Contains(page, bad) {
 			t.Errorf("the page has %q", bad)
@@ -96,7 +96,7 @@ func TestPageHasNoInlineCode(t *testing.T) {
 
 // Each section is in one view only.
 func TestViews(t *testing.T) {
-	s := newServer(t, config(newFakeNode()))
+	s := New(config(newFakeNode()))
 	views := map[string][]string{
 		"/":         {"Decisions per second", "Nobody was denied.", "node-1 cannot save its buckets"},
 		"/policies": {"No policies.", "Nobody is blocked."},
@@ -122,7 +122,7 @@ func TestViews(t *testing.T) {
 }
 
 func TestOverviewBeginsWithTraffic(t *testing.T) {
-	page := render(t, newServer(t, config(newFakeNode())), "/")
+	page := render(t, New(config(newFakeNode())), "/")
 	got := regexp.MustCompile(`id="(findings|h-traffic|h-denied|tile-members|tile-leader)"`).FindAllString(page, -1)
 	want := `id="findings" id="h-traffic" id="h-denied" id="tile-members" id="tile-leader"`
 	if strings.Join(got, " ") != want {
@@ -132,7 +132,7 @@ func TestOverviewBeginsWithTraffic(t *testing.T) {
 
 func TestSearchHasItsOwnView(t *testing.T) {
 	_, cfg := newFakeCluster(newFakeNode())
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for _, path := range []string{"/?", "/live?"} {
 		for _, query := range []string{"client=acme", "key=k", "range=192.0.2.0/24", "list=bots", "policy=none&bucket=b", "client="} {
 			page, searches := render(t, s, path+query), query != "client="
@@ -145,7 +145,7 @@ func TestSearchHasItsOwnView(t *testing.T) {
 
 func TestOnlyWarningsAreAmber(t *testing.T) {
 	_, cfg := newFakeCluster(newFakeNode())
-	s := newServer(t, cfg)
+	s := New(cfg)
 	s.ops.Missing = func() activity.Missing { return activity.Missing{Slots: 1, Nodes: []string{"n2"}} }
 	expectPage(t, browse(s, "", "/?client=acme+", ""), http.StatusOK,
 		`<p class="message note">This name starts or ends with a space.`, `<p class="message">`+s.ops.MissingNote())

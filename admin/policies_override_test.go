@@ -104,9 +104,9 @@ func TestOverrideFindsAKeyThatTheNodeHasNotSeenYet(t *testing.T) {
 	var log syncBuffer
 	fake := newFakePolicies()
 	cfg := config(newFakeNode())
-	cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
-	cfg.Policies, cfg.Records = fake, fake
-	s, behind := newServer(t, cfg), fake.view
+	cfg.Ops.Log = slog.New(slog.NewTextHandler(&log, nil))
+	cfg.Ops.Policies, cfg.Ops.Records = fake, fake
+	s, behind := New(cfg), fake.view
 	runRecordSteps(t, s, "", []recordStep{{"PUT /v1/clients/acme", `{"api_key": "K1"}`, 201, ""}})
 	for _, step := range []recordStep{
 		{"PUT /admin/policies/K1", `{"limit": -1}`, 400, "limit"},

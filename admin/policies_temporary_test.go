@@ -9,8 +9,8 @@ import (
 func TestTemporaryPolicyAPI(t *testing.T) {
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	cfg := config(newFakeNode())
-	cfg.Policies, cfg.Now = newFakePolicies(), func() int64 { return now.UnixNano() }
-	s := newServer(t, cfg)
+	cfg.Ops.Policies, cfg.Ops.Now = newFakePolicies(), func() int64 { return now.UnixNano() }
+	s := New(cfg)
 	for _, step := range []struct {
 		request, body string
 		status        int

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,7 +16,7 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// fakePolicies is an in-memory implementation of Policies.
+// fakePolicies is an in-memory implementation of ops.Policies.
 type fakePolicies struct {
 	mu    sync.Mutex
 	view  *policy.View
@@ -35,11 +36,12 @@ func (f *fakePolicies) View() *policy.View {
 
 func (f *fakePolicies) Latest(done func(*policy.View, error)) {
 	f.mu.Lock()
-	defer f.mu.Unlock() // the interface lets a store call back with its lock held
 	if f.clusterView != nil {
 		f.view, f.clusterView = f.clusterView, nil
 	}
-	done(f.view, f.err)
+	view, err := f.view, f.err
+	f.mu.Unlock()
+	done(view, err)
 }
 
 func (f *fakePolicies) Bounds() limit.Bounds { return limit.DefaultBounds() }
@@ -99,13 +101,30 @@ func (f *fakePolicies) Replace(set []*policy.Rule, keep bool, done func(error)) 
 	done(err)
 }
 
+func (f *fakePolicies) ChangeList(changes []policy.Change, done func(error)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, c := range changes {
+		if err := f.check(c.Name, &cmp.Or(c.Old, &policy.Rule{}).Version); err != nil {
+			done(err)
+			return
+		}
+	}
+	f.index++
+	next, err := f.view.Apply(changes, f.index)
+	if err == nil {
+		f.view = next
+	}
+	done(err)
+}
+
 // policyServer returns a server without authentication and its empty in-memory policy set.
 func policyServer(t *testing.T) (*Server, *fakePolicies) {
 	t.Helper()
 	fake := newFakePolicies()
 	cfg := config(newFakeNode())
-	cfg.Policies = fake
-	return newServer(t, cfg), fake
+	cfg.Ops.Policies = fake
+	return New(cfg), fake
 }
 
 // call sends a request, written as "METHOD /path | Header: value | ...", with the given body.
@@ -258,12 +277,12 @@ func TestPolicyWriteFails(t *testing.T) {
 func TestPolicyAccess(t *testing.T) {
 	fake := newFakePolicies()
 	cfg := config(newFakeNode())
-	cfg.Policies = fake
+	cfg.Ops.Policies = fake
 	cfg.Access = func(user, password string) (v Visitor) {
 		v.Role = map[string]Role{"reader:r": RoleReader, "admin:a": RoleAdmin}[user+":"+password]
 		return v
 	}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for _, c := range []struct {
 		user, request string
 		status        int
@@ -324,12 +343,12 @@ func (p slowPolicies) Replace(set []*policy.Rule, keep bool, done func(error)) {
 func TestSlowSetIsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, ln := config(newFakeNode()), newPipeListener()
-		cfg.Policies, cfg.Now = slowPolicies{newFakePolicies()}, func() int64 { return time.Now().UnixNano() }
+		cfg.Ops.Policies, cfg.Ops.Now = slowPolicies{newFakePolicies()}, func() int64 { return time.Now().UnixNano() }
 		cfg.Access = func(string, string) (v Visitor) {
 			v.Role = RoleAdmin
 			return v
 		}
-		s := newServer(t, cfg)
+		s := New(cfg)
 		served := make(chan error, 1)
 		go func() { served <- s.Serve(ln) }()
 		conn := ln.dial()

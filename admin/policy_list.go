@@ -23,8 +23,8 @@ func (s *Server) getPolicyList(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	report := s.cfg.Activity.Gather(r.Context())
-	list := newPolicyList(&report, s.limitsFor(s.caller(r)), listQuery{now: s.cfg.Now(), count: int(count), blocks: true})
+	report := s.ops.Report(r.Context())
+	list := newPolicyList(&report, s.limitsFor(s.caller(r)), listQuery{now: s.ops.Now(), count: int(count), blocks: true})
 	return respond(w, list.PolicyList, nil)
 }
 
@@ -143,7 +143,7 @@ func notesOnCounts(nodes []activity.Health, incomplete []string) []string {
 	}
 	if len(incomplete) > 0 {
 		notes = append(notes, "Counts are missing from "+display.Readable(display.List(incomplete, display.NamesShown))+
-			". Such a node has not answered, runs an older release, or has too many policies in use to report them all.")
+			". Such a node has not answered, or has too many policies in use to report them all.")
 	}
 	return notes
 }

@@ -45,7 +45,7 @@ func (s *Server) listRecords(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	caller, now := s.caller(r), s.cfg.Now()
+	caller, now := s.caller(r), s.ops.Now()
 	var slice yield.Slice
 	for record := range view.Records().From(r.FormValue("from")) {
 		slice.Check()
@@ -90,7 +90,7 @@ func (s *Server) getRecord(w http.ResponseWriter, r *http.Request) error {
 
 func (s *Server) writeRecord(w http.ResponseWriter, status int, record *policy.Record, warnings []string) {
 	setETag(w, record.Version)
-	text := appendRecord(nil, record, s.ops.View(), s.cfg.Now())
+	text := appendRecord(nil, record, s.ops.View(), s.ops.Now())
 	writeJSON(w, status, withList(text, "warnings", warnings))
 }
 

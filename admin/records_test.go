@@ -12,7 +12,6 @@ import (
 
 func (f *fakePolicies) ChangeRecords(changes []policy.RecordChange, done func(policy.RecordResult, error)) {
 	f.mu.Lock()
-	defer f.mu.Unlock()
 	next, err := f.view.Records().Copy(), f.err
 	var result policy.RecordResult
 	for i := 0; i < len(changes) && err == nil; i++ {
@@ -22,6 +21,7 @@ func (f *fakePolicies) ChangeRecords(changes []policy.RecordChange, done func(po
 		f.index++
 		f.view = f.view.WithRecords(next)
 	}
+	f.mu.Unlock()
 	done(result, err)
 }
 
@@ -39,8 +39,8 @@ func recordServer(t *testing.T) (*Server, *fakePolicies, *int64) {
 	t.Helper()
 	fake, now := newFakePolicies(), new(start)
 	cfg := config(newFakeNode())
-	cfg.Policies, cfg.Records = fake, fake
-	cfg.Now = func() int64 { return *now }
+	cfg.Ops.Policies, cfg.Ops.Records = fake, fake
+	cfg.Ops.Now = func() int64 { return *now }
 	cfg.Access = func(user, _ string) Visitor {
 		return map[string]Visitor{
 			"": {Role: RoleAdmin, ManagesRecords: true}, "reader": {Role: RoleReader}, "app": {Role: RoleUser},
@@ -48,7 +48,7 @@ func recordServer(t *testing.T) (*Server, *fakePolicies, *int64) {
 			"team":    {Role: RoleAdmin, Sees: func(name string) bool { return strings.HasPrefix(name, "team:") }},
 		}[user]
 	}
-	return newServer(t, cfg), fake, now
+	return New(cfg), fake, now
 }
 
 // recordStep is a request as for call, and a part of its response. H1 stands for the hash of the key K1.

@@ -27,7 +27,7 @@ func (s *Server) routes() *http.ServeMux {
 		MaxRequestsInFlight: maxScrapes,
 		EnableOpenMetrics:   true,
 		ErrorHandling:       promhttp.ContinueOnError, // an invalid metric does not fail the scrape
-		ErrorLog:            slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelError),
+		ErrorLog:            slog.NewLogLogger(s.ops.Log.Handler(), slog.LevelError),
 	})))
 	mux.Handle("/v1/openapi.yaml", allowOnly("GET, HEAD"))
 	public("GET /v1/openapi.yaml", serveOpenAPI)
@@ -47,9 +47,7 @@ func (s *Server) routes() *http.ServeMux {
 	for path, allowed := range methods {
 		mux.Handle(path, allowOnly(strings.Join(allowed, ", ")))
 	}
-	if s.managesClients() {
-		page.formRoutes(mux)
-	}
+	page.formRoutes(mux)
 	public("/", func(w http.ResponseWriter, _ *http.Request) {
 		writeText(w, http.StatusNotFound, "not found; try /, /healthz, /readyz, /metrics, /v1/status, /v1/policies, "+
 			"/v1/clients, /v1/usage/NAME, /v1/envoy or /debug/pprof/; /v1/openapi.yaml lists all routes below /v1")
@@ -64,30 +62,19 @@ type route struct {
 	handle       apiHandler
 }
 
-// apiRoutes returns the routes for which the server has the ports. One with POST must refuse forms of other sites.
+// apiRoutes returns the routes of the API. One with POST must refuse forms of other sites.
 func (s *Server) apiRoutes(page *page) []route {
 	const policy, override, record = "/v1/policies/{name}", overridesPath + "{client}", recordsPath + "/{name}"
+	mayBackUp := mayRun("rl.policy.list", "rl.client.list").as(RoleAdmin)
 	all := []route{
 		{"GET", "/v1/status", mayRun("rl.cluster.status"), s.getStatus},
 		{"GET", "/v1/top", mayRun("rl.top"), s.getTop},
-	}
-	addIf := func(served bool, routes []route) {
-		if served {
-			all = append(all, routes...)
-		}
-	}
-	addIf(s.ops.ListUsage != nil, []route{
 		{"GET", "/v1/usage/{name}", mayRun("rl.usage").as(RoleReader), s.listUsage},
 		{"GET", "/v1/usage/{name}/previous", mayRun("rl.usage").as(RoleReader), s.listPrevious},
-	})
-	if s.ops.Policies == nil {
-		return all
-	}
-	addIf(s.ops.Domains != nil, []route{
+
 		{"GET", envoyPath, rights{role: RoleReader}, s.exportDomains},
 		{"PUT", envoyPath, mayDo(ops.ApplyDomains).as(RoleAdmin), s.applyDomains},
-	})
-	addIf(s.ops.Records != nil, []route{
+
 		{"GET", recordsPath, mayRun("rl.client.list"), s.listRecords},
 		{"PATCH", recordsPath, mayDo(ops.ChangeClients), s.changeRecords},
 		{"GET", record, mayRun("rl.client.get"), s.getRecord},
@@ -96,25 +83,17 @@ func (s *Server) apiRoutes(page *page) []route {
 		{"DELETE", record, mayDo(ops.DeleteClient), s.changeRecord},
 		{"PUT", record + "/grants/{policy}", mayDo(ops.Grant), s.grant},
 		{"POST", grantPath, mayDo(ops.Grant), s.grant},
-	})
-	mayBackUp := mayRun("rl.policy.list", "rl.client.list").as(RoleAdmin)
-	addIf(s.ops.Backups != nil, []route{
+
 		{"GET", backupPath, mayBackUp, s.backup},
 		{"PUT", restorePath, mayDo(ops.Restore).as(RoleAdmin), s.restore},
-	})
-	addIf(s.ops.NoteBackup != nil, []route{{"POST", adminapi.BackupSavedPath, mayBackUp, s.backupSaved}})
-	for verb, change := range s.ops.NodeChanges {
-		all = append(all, route{"POST", adminapi.NodesPath + verb, mayDo(ops.NodeAction(verb)), s.changeNode(verb, change)})
-	}
-	addIf(s.managesClients(), []route{
+
 		{"GET", adminapi.ExplainPath, mayRun("rl.explain"), s.explain},
 		{"POST", adminapi.BlockPath, mayDo(ops.Block), page.post(ops.Block)},
 		{"POST", adminapi.UnblockPath, mayDo(ops.Unblock), page.post(ops.Unblock)},
 		{"POST", adminapi.ExemptPath, mayDo(ops.Exempt), page.post(ops.Exempt)},
 		{"POST", adminapi.UnexemptPath, mayDo(ops.Unexempt), page.post(ops.Unexempt)},
 		{"POST", adminapi.ResetPath, mayDo(ops.Reset), page.post(ops.Reset)},
-	})
-	return append(all, []route{
+
 		{"GET", adminapi.HistoryPath, rights{role: RoleUser}, s.listHistory}, // each edit needs its own commands
 		{"POST", adminapi.UndoPath, rights{role: RoleUser}, s.undo},
 		{"POST", adminapi.ForgetPath, mayDo(ops.Forget).as(RoleAdmin), s.forget},
@@ -127,7 +106,14 @@ func (s *Server) apiRoutes(page *page) []route {
 		{"GET", override, mayRun("rl.policy.get"), s.getPolicy},
 		{"PUT", override, mayDo(ops.SetPolicy), s.putPolicy},
 		{"DELETE", override, mayDo(ops.DeletePolicy), s.deletePolicy},
-	}...)
+	}
+	if s.ops.NoteBackup != nil { // a gateway takes no backups
+		all = append(all, route{"POST", adminapi.BackupSavedPath, mayBackUp, s.backupSaved})
+	}
+	for verb, change := range s.ops.NodeChanges {
+		all = append(all, route{"POST", adminapi.NodesPath + verb, mayDo(ops.NodeAction(verb)), s.changeNode(verb, change)})
+	}
+	return all
 }
 
 // healthHandler responds with 200 if check succeeds, and otherwise with 503 and the error text.
@@ -154,7 +140,7 @@ func (s *Server) read() reading {
 	r.policies, r.byPolicy = int64(view.Len()), labelled(view, s.cfg.Node.PolicyCounts())
 	r.records = int64(view.Records().Len())
 	// A time in the future is from a wrong clock, and would silence the alert.
-	if s.ops.LastBackup != nil && s.ops.LastBackup() <= uint64(s.cfg.Now()/int64(time.Second)) {
+	if s.ops.LastBackup != nil && s.ops.LastBackup() <= uint64(s.ops.Now()/int64(time.Second)) {
 		r.lastBackup = s.ops.LastBackup()
 	}
 	return r

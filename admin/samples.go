@@ -18,12 +18,9 @@ type samples struct {
 func (s *Server) keepHistory() {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	for n := 0; ; n++ {
+	for {
 		snapshot := s.cfg.Node.Snapshot()
 		s.history.add(&snapshot.Latency)
-		if s.own != nil {
-			s.own.mark(time.Duration(n) * time.Second)
-		}
 		select {
 		case <-s.ctx.Done():
 			return

@@ -1,69 +1,40 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/netutil"
 
-	"github.com/rlserver/rlserver/internal/format/backup"
-	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
-	"github.com/rlserver/rlserver/internal/report/bucketname"
-	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/internal/report/display"
 )
 
-// Config configures a Server. Node, Now and Log are required.
+// Config configures a Server. Only Hosts may be left out.
 type Config struct {
 	Node Node
-	Now  func() int64 // Unix nanoseconds
-	Log  *slog.Logger
+	Ops  *ops.Core // the operator's functions, which all entrances of the node share
 
-	Policies Policies // nil disables the policy API
-	// Records changes client records and grants. If it or Policies is nil, /v1/clients is not served.
-	Records policy.RecordStore
-	// Domains holds the configuration for Envoy's calls. If it or Policies is nil, /v1/envoy is
-	// not served.
-	Domains envoyconfig.Store
-	// Activity gathers the traffic of all nodes. If it is nil, the status page shows only this node.
-	Activity activity.Source
-	// Clients answers the status page's search. If it or Policies is nil, the page has no search box
-	// and changes nothing.
-	Clients Clients
-	// Buckets lets the search find keys of RL.ALLOW, Envoy's callers and buckets without a client. It may
-	// be nil. Its type is internal and may change.
-	Buckets bucketname.Store
-	// Usage returns a page of the buckets of a policy or a shared bucket, from all nodes. from is "" or
-	// the Next of a page. If it is nil, /v1/usage is not served.
-	Usage func(ctx context.Context, name, from string) (activity.UsagePage, error)
-	// Backups reaches the buckets of all nodes. It needs Policies, Records and Domains. If it is nil,
-	// /v1/backup and /v1/restore are not served.
-	Backups backup.Cluster
-	// ClientUsage returns what RL.USAGE does for a client. If it is nil, the status page lists clients
-	// without their usage.
+	// ClientUsage returns what RL.USAGE does for a client.
 	ClientUsage func(ctx context.Context, client string) ([]activity.Usage, error)
 
-	// Access checks a user's password and returns the user's permissions. Anonymous requests have
-	// the user "". If Access is nil, no login is required and Serve accepts only loopback
-	// listeners.
+	// Access checks a user's password and returns the user's permissions. Anonymous requests have the user "".
 	Access func(user, password string) Visitor
-	// AuthFailed reports that Access refused a login from addr. user is untrusted input. It may be nil.
+	// AuthFailed reports that Access refused a login from addr. user is untrusted input.
 	AuthFailed func(user, addr string)
 	// Hosts lists additional names and addresses to accept in the Host header. Loopback and the
 	// server's own address are always accepted.
 	Hosts []string
-
-	// Ops is for this module's servers, whose entrances share the operator's functions. Its type is internal,
-	// and other programs leave it nil. It replaces Policies, Records, Domains, Clients, Buckets, Usage and Backups.
-	Ops *ops.Core
 }
 
 // Visitor holds the permissions of an HTTP user.
@@ -91,9 +62,6 @@ const (
 	RoleAdmin              // may also take profiles, change policies and reset clients
 )
 
-// ErrExposed is returned by Serve if the listener is not on loopback and Config.Access is nil.
-var ErrExposed = errors.New("no password protects this address: only loopback can be served")
-
 // Timeouts and limits for HTTP connections.
 const (
 	readHeaderTimeout = 5 * time.Second
@@ -107,10 +75,9 @@ const (
 // Server is the admin HTTP server of one node.
 type Server struct {
 	cfg     Config
-	ops     *ops.Core
+	ops     *ops.Core // a copy of Config.Ops, with the functions that only this server sets
 	http    *http.Server
 	history samples
-	own     *ownActivity // nil if the caller has set Config.Activity
 	refused refusals
 
 	warnings atomic.Pointer[cachedWarnings]
@@ -120,31 +87,12 @@ type Server struct {
 	sampler sync.WaitGroup // the goroutine that fills history
 }
 
-// New validates cfg and returns a Server. Call Serve to start it.
-func New(cfg Config) (*Server, error) {
-	var errs []error
-	if cfg.Node == nil {
-		errs = append(errs, errors.New("admin: no node"))
-	}
-	if cfg.Now == nil {
-		errs = append(errs, errors.New("admin: no clock"))
-	}
-	if cfg.Log == nil {
-		errs = append(errs, errors.New("admin: no logger"))
-	}
-	if cfg.Backups != nil && (cfg.Policies == nil || cfg.Records == nil || cfg.Domains == nil) {
-		errs = append(errs, errors.New("admin: backups need policies, records and domains"))
-	}
-	if err := errors.Join(errs...); err != nil {
-		return nil, err
-	}
-	s := &Server{cfg: cfg}
-	if cfg.Activity == nil {
-		s.own = newOwnActivity(cfg.Node, cfg.Now)
-		s.cfg.Activity = s.own
-	}
+// New returns a Server. Call Serve to start it.
+func New(cfg Config) *Server {
+	s := &Server{cfg: cfg, ops: new(*cfg.Ops)}
+	s.ops.Ready = cfg.Node.Ready
+	s.ops.ReadOnly = s.refuseOnGateway
 	s.ctx, s.stop = context.WithCancel(context.Background())
-	s.ops = s.newCore()
 	s.http = &http.Server{
 		Handler:           s.guard(s.routes()),
 		ReadHeaderTimeout: readHeaderTimeout,
@@ -153,17 +101,14 @@ func New(cfg Config) (*Server, error) {
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		BaseContext:       func(net.Listener) context.Context { return s.ctx },
-		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
+		ErrorLog:          slog.NewLogLogger(s.ops.Log.Handler(), slog.LevelDebug),
 	}
-	return s, nil
+	return s
 }
 
 // Serve accepts connections on ln, which may be a TLS listener. It closes ln when it returns. After
 // Shutdown it returns http.ErrServerClosed.
 func (s *Server) Serve(ln net.Listener) error {
-	if s.cfg.Access == nil && !isLoopback(ln.Addr()) {
-		return errors.Join(fmt.Errorf("%w: %s", ErrExposed, ln.Addr()), ln.Close())
-	}
 	s.sampler.Go(s.keepHistory)
 	defer s.sampler.Wait()
 	defer s.stop()
@@ -181,8 +126,16 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// isLoopback reports whether addr is a TCP loopback address.
-func isLoopback(addr net.Addr) bool {
-	tcp, ok := addr.(*net.TCPAddr)
-	return ok && tcp.IP.IsLoopback()
+// refuseOnGateway fails on a gateway, from which members accept no changes.
+func (s *Server) refuseOnGateway() error {
+	cluster := s.cfg.Node.Snapshot().Cluster
+	if cluster.Mode != "gateway" {
+		return nil
+	}
+	var members []string
+	for _, m := range cluster.Members {
+		members = append(members, display.Readable(strings.TrimSuffix(m.Name+" at "+m.Addr, " at ")))
+	}
+	return fmt.Errorf("a gateway cannot block, unblock or reset; use the --admin-addr of a member (%s)",
+		cmp.Or(strings.Join(members, ", "), "none is known yet"))
 }

@@ -17,15 +17,6 @@ import (
 	"github.com/google/pprof/profile"
 )
 
-func TestNewReportsAllThatIsMissing(t *testing.T) {
-	_, err := New(Config{})
-	for _, want := range []string{"no node", "no clock", "no logger"} {
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v does not say %q", err, want)
-		}
-	}
-}
-
 func TestHealth(t *testing.T) {
 	node := newFakeNode()
 	url := serve(t, config(node))
@@ -47,7 +38,7 @@ func TestHealth(t *testing.T) {
 }
 
 func TestUnknownPaths(t *testing.T) {
-	s := newServer(t, config(newFakeNode()))
+	s := New(config(newFakeNode()))
 	for path, want := range map[string]int{
 		"/nothing": http.StatusNotFound, "/page.html": http.StatusNotFound, "/web/live.html": http.StatusNotFound,
 		"/metrics/": http.StatusNotFound, "/healthz/x": http.StatusNotFound,
@@ -102,7 +93,7 @@ func TestProfileFormats(t *testing.T) {
 // Shutdown does not wait for a running 30-second profile.
 func TestShutdownEndsProfiles(t *testing.T) {
 	ln := listen(t)
-	s := newServer(t, config(newFakeNode()))
+	s := New(config(newFakeNode()))
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ln) }()
 	conn := dial(t, ln)
@@ -130,7 +121,7 @@ func TestShutdownTimeout(t *testing.T) {
 		<-leave
 		return Visitor{Role: RoleAdmin}
 	}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ln) }()
 	conn := dial(t, ln)
@@ -147,23 +138,6 @@ func TestShutdownTimeout(t *testing.T) {
 	expectStopped(t, served)
 }
 
-func TestOnlyLoopbackWithoutUsers(t *testing.T) {
-	cfg := config(newFakeNode())
-	for _, addr := range []string{"0.0.0.0:0", "[::]:0"} {
-		ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", addr)
-		if err != nil {
-			t.Logf("%s: %v", addr, err)
-			continue
-		}
-		if err := newServer(t, cfg).Serve(ln); !errors.Is(err, ErrExposed) {
-			t.Errorf("%s: Serve returned %v", addr, err)
-		}
-		if _, err := ln.Accept(); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("%s is still open: %v", addr, err)
-		}
-	}
-}
-
 // The server disconnects a client that sends incomplete headers or stays idle, each after its
 // timeout.
 func TestSlowPeers(t *testing.T) {
@@ -178,7 +152,7 @@ func TestSlowPeers(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ln := newPipeListener()
-				s := newServer(t, config(newFakeNode()))
+				s := New(config(newFakeNode()))
 				served := make(chan error, 1)
 				go func() { served <- s.Serve(ln) }()
 				conn := ln.dial()
@@ -222,7 +196,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const waiting = 2
 		ln := newPipeListener()
-		s := newServer(t, config(newFakeNode()))
+		s := New(config(newFakeNode()))
 		served := make(chan error, 1)
 		go func() { served <- s.Serve(ln) }()
 		accepted := make(chan net.Conn, maxConns+waiting)

@@ -13,12 +13,12 @@ import (
 
 func (s *Server) getStatus(w http.ResponseWriter, r *http.Request) error {
 	snapshot, report := s.gather(r.Context())
-	return respond(w, newStatus(&snapshot, &report, s.limitsFor(s.caller(r)), s.cfg.Now()), nil)
+	return respond(w, newStatus(&snapshot, &report, s.limitsFor(s.caller(r)), s.ops.Now()), nil)
 }
 
 // gather returns this node's statistics, and the report of the whole cluster.
 func (s *Server) gather(ctx context.Context) (Snapshot, activity.Report) {
-	report := s.cfg.Activity.Gather(ctx)
+	report := s.ops.Report(ctx)
 	return s.cfg.Node.Snapshot(), report
 }
 

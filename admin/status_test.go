@@ -195,8 +195,8 @@ func statusOfThree(mode string, change func(*Cluster, *activity.Report)) adminap
 func TestFindingsEnd(t *testing.T) {
 	node, now := healthyNode(), start
 	cfg := config(node)
-	cfg.Now = func() int64 { return now }
-	s := newServer(t, cfg)
+	cfg.Ops.Now = func() int64 { return now }
+	s := New(cfg)
 	status := func() adminapi.Status { return getJSON[adminapi.Status](t, s, "", "/v1/status") }
 	node.snapshot.Refused = []Count{{"shutdown", 7}}
 	expectFindings(t, status(), false)
@@ -221,13 +221,13 @@ func TestFindingsEnd(t *testing.T) {
 	expectFindings(t, status(), false)
 }
 
-func TestStatusWithoutActivityHasHistory(t *testing.T) {
+func TestStatusHasHistory(t *testing.T) {
 	node, now := healthyNode(), start
 	node.snapshot.Decisions[limit.TokenBucket] = Outcomes{}
 	cfg := config(node)
-	cfg.Now = func() int64 { return now }
-	s := newServer(t, cfg)
-	s.own.mark(0)
+	cfg.Ops.Now = func() int64 { return now }
+	s := New(cfg)
+	node.report(now)
 	node.snapshot.Decisions[limit.TokenBucket] = Outcomes{Allowed: 900, Denied: 300}
 	now += 15e9
 	status := getJSON[adminapi.Status](t, s, "", "/v1/status")
@@ -248,7 +248,7 @@ func TestTop(t *testing.T) {
 		DeniedKeys: []activity.Top{{Bucket: "k\xff", Count: 7}},
 		AskedKeys:  []activity.Top{{Bucket: "busy", Count: 70}},
 	}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	for _, test := range []struct{ user, query, want string }{
 		{"", "", `user=ada 9 false;k\xff 7 false;team:a 5 true;`},
 		{"", "count=1", "user=ada 9 false;"},
@@ -294,15 +294,15 @@ func TestClientsView(t *testing.T) {
 		}
 		return []activity.Usage{{Policy: "quota", Used: 1200, Limit: 5000}}, nil
 	}
-	cfg.Usage = func(context.Context, string, string) (activity.UsagePage, error) {
+	c.usage = func(string) activity.UsagePage {
 		reads++
 		return activity.UsagePage{Next: "ab", Usage: []activity.Usage{
 			{Bucket: "team:low", Client: "team:low", Used: 2, Limit: 9},
 			{Bucket: "secret", Client: "secret", Used: 1, Limit: 9},
 			{Bucket: "team:high", Client: "team:high", Used: 1, Limit: 2},
-		}}, nil
+		}}
 	}
-	s := newServer(t, cfg)
+	s := New(cfg)
 	w := browse(s, "reader", "/clients", "")
 	expectPage(t, w, http.StatusOK, "1,200 of 5,000", "an owner did not answer", `href="/clients?from=team%3A25"`)
 	browse(s, "reader", "/live?view=clients&usage=quota", "")

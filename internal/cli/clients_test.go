@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -34,6 +33,10 @@ type recordHost struct {
 }
 
 func (h *recordHost) ChangeRecords(changes []policy.RecordChange, done func(policy.RecordResult, error)) {
+	done(policy.RecordResult{}, h.write(changes))
+}
+
+func (h *recordHost) write(changes []policy.RecordChange) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.batches = append(h.batches, len(changes))
@@ -41,14 +44,13 @@ func (h *recordHost) ChangeRecords(changes []policy.RecordChange, done func(poli
 	next := h.view.Records().Copy()
 	for i := range changes {
 		if _, err := next.Apply(&changes[i], uint64(len(h.batches)), 0); err != nil {
-			done(policy.RecordResult{}, err)
-			return
+			return err
 		}
 	}
 	if applied {
 		h.view = h.view.WithRecords(next)
 	}
-	done(policy.RecordResult{}, fault)
+	return fault
 }
 
 func (h *recordHost) SetGrant(policy.Grant, func(int64, error)) { panic("an import sets no grant") }
@@ -56,10 +58,7 @@ func (h *recordHost) SetGrant(policy.Grant, func(int64, error)) { panic("an impo
 // serveAdmin runs an admin server until the test ends, and returns its address.
 func serveAdmin(t *testing.T, cfg admin.Config) string {
 	t.Helper()
-	server, err := admin.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	server := admin.New(cfg)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -73,17 +72,16 @@ func hostRecords(t *testing.T) *recordHost {
 	t.Helper()
 	h := &recordHost{memoryPolicies: &memoryPolicies{view: &policy.View{}}, patience: 3}
 	h.fault = func(int) (bool, error) { return true, nil }
-	addr := serveAdmin(t, admin.Config{
-		Node: quietNode{}, Now: func() int64 { return time.Now().UnixNano() }, Log: slog.New(slog.DiscardHandler),
-		Policies: h.memoryPolicies, Records: h,
-		Access: func(user, _ string) admin.Visitor {
-			team := func(name string) bool { return strings.HasPrefix(name, "team:") }
-			return map[string]admin.Visitor{
-				"": {Role: admin.RoleAdmin}, "reader": {Role: admin.RoleReader},
-				"team": {Role: admin.RoleUser, ManagesRecords: true, Sees: team},
-			}[user]
-		},
-	})
+	cfg := adminConfig(h.memoryPolicies)
+	cfg.Ops.Records = h
+	cfg.Access = func(user, _ string) admin.Visitor {
+		team := func(name string) bool { return strings.HasPrefix(name, "team:") }
+		return map[string]admin.Visitor{
+			"": {Role: admin.RoleAdmin}, "reader": {Role: admin.RoleReader},
+			"team": {Role: admin.RoleUser, ManagesRecords: true, Sees: team},
+		}[user]
+	}
+	addr := serveAdmin(t, cfg)
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: addr})
 	proxy.Transport = &http.Transport{DisableKeepAlives: true}
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

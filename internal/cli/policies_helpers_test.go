@@ -14,13 +14,15 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/admin"
+	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
 
 // memoryPolicies is a set of policies in memory, for a real admin server.
 type memoryPolicies struct {
-	admin.Policies // nil; supplies the methods that these tests do not call
+	ops.Policies // nil; supplies the methods that these tests do not call
 
 	mu       sync.Mutex
 	view     *policy.View
@@ -74,15 +76,41 @@ type quietNode struct{}
 
 func (quietNode) Snapshot() admin.Snapshot { return admin.Snapshot{} }
 
-func (quietNode) TopDenied(int) []admin.TopKey { return nil }
-
-func (quietNode) TopAsked(int) []admin.TopKey { return nil }
-
 func (quietNode) PolicyCounts() []admin.PolicyCount { return nil }
 
 func (quietNode) Ready() error { return nil }
 
 func (quietNode) Live() error { return nil }
+
+// adminConfig returns the configuration of an admin server without records, domains and buckets, on which everybody
+// is an admin.
+func adminConfig(policies *memoryPolicies) admin.Config {
+	return admin.Config{
+		Node: quietNode{},
+		Ops: &ops.Core{
+			Stores:   ops.Stores{Policies: policies, Domains: &memoryDomains{}},
+			Now:      func() int64 { return time.Now().UnixNano() },
+			Log:      slog.New(slog.DiscardHandler),
+			Buckets:  listedBuckets{list: noUsage},
+			Activity: func(done func(activity.Report)) { done(activity.Report{}) },
+			Missing:  func() activity.Missing { return activity.Missing{} },
+		},
+		Access:     func(_, _ string) admin.Visitor { return admin.Visitor{Role: admin.RoleAdmin} },
+		AuthFailed: func(_, _ string) {},
+	}
+}
+
+// listedBuckets can only list buckets.
+type listedBuckets struct {
+	ops.Buckets
+	list func(name, from string) (activity.UsagePage, error)
+}
+
+func (b listedBuckets) ListUsage(_ context.Context, name, from string) (activity.UsagePage, error) {
+	return b.list(name, from)
+}
+
+func noUsage(_, _ string) (activity.UsagePage, error) { return activity.UsagePage{}, nil }
 
 // policyHost holds the policies, the domains and the URL of a test admin server.
 type policyHost struct {
@@ -96,13 +124,12 @@ type policyHost struct {
 func hostPolicies(t *testing.T, security *tls.Config, access func(user, password string) admin.Visitor) *policyHost {
 	t.Helper()
 	h := &policyHost{policies: &memoryPolicies{view: &policy.View{}}, domains: &memoryDomains{}}
-	server, err := admin.New(admin.Config{
-		Node: quietNode{}, Now: func() int64 { return time.Now().UnixNano() }, Log: slog.New(slog.DiscardHandler),
-		Policies: h.policies, Domains: h.domains, Access: access,
-	})
-	if err != nil {
-		t.Fatal(err)
+	cfg := adminConfig(h.policies)
+	cfg.Ops.Domains = h.domains
+	if access != nil {
+		cfg.Access = access
 	}
+	server := admin.New(cfg)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -1,43 +1,41 @@
 package cli
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // hostUsage runs an admin server with two pages for the name "a/b c". The name "broken" has only the first.
 // It returns a function that runs `rlserver usage`.
 func hostUsage(t *testing.T, first, second []activity.Usage) func(words ...string) outcome {
 	t.Helper()
-	addr := serveAdmin(t, admin.Config{
-		Node: quietNode{}, Now: func() int64 { return 1 }, Log: slog.New(slog.DiscardHandler),
-		Usage: func(_ context.Context, name, from string) (page activity.UsagePage, err error) {
-			switch {
-			case name != "a/b c" && name != "broken":
-				return page, fmt.Errorf("%w: %s", activity.ErrNoBuckets, name)
-			case from == "":
-				return activity.UsagePage{Usage: first, Next: "2"}, nil
-			case name == "broken":
-				return page, errors.New("node n2 is down")
-			}
-			return activity.UsagePage{Usage: second}, nil
-		},
-		Access: func(user, _ string) admin.Visitor {
-			team := func(name string) bool { return strings.HasPrefix(name, "team:") }
-			return map[string]admin.Visitor{
-				"": {Role: admin.RoleReader}, "team": {Role: admin.RoleReader, Sees: team}, "app": {Role: admin.RoleUser},
-			}[user]
-		},
-	})
+	cfg := adminConfig(&memoryPolicies{view: &policy.View{}})
+	cfg.Ops.Buckets = listedBuckets{list: func(name, from string) (page activity.UsagePage, err error) {
+		switch {
+		case name != "a/b c" && name != "broken":
+			return page, fmt.Errorf("%w: %s", activity.ErrNoBuckets, name)
+		case from == "":
+			return activity.UsagePage{Usage: first, Next: "2"}, nil
+		case name == "broken":
+			return page, errors.New("node n2 is down")
+		}
+		return activity.UsagePage{Usage: second}, nil
+	}}
+	cfg.Access = func(user, _ string) admin.Visitor {
+		team := func(name string) bool { return strings.HasPrefix(name, "team:") }
+		return map[string]admin.Visitor{
+			"": {Role: admin.RoleReader}, "team": {Role: admin.RoleReader, Sees: team}, "app": {Role: admin.RoleUser},
+		}[user]
+	}
+	addr := serveAdmin(t, cfg)
 	return func(words ...string) outcome {
 		getenv := func(name string) string {
 			if strings.Contains(strings.Join(words, " "), "--user") && name == "RLSERVER_CLI_PASSWORD" {

@@ -15,24 +15,24 @@ type gatewayPolicies struct {
 	bounds  limit.Bounds
 }
 
-// View implements commands.Policies. It returns the gateway's copy of the policies, which may lag
+// View implements ops.Policies. It returns the gateway's copy of the policies, which may lag
 // behind the cluster.
 func (p gatewayPolicies) View() *policy.View { return p.gateway.View().Policies }
 
-// Latest implements admin.Policies. It always fails, because only a member can provide policies
+// Latest implements ops.Policies. It always fails, because only a member can provide policies
 // that are certainly up to date.
 func (p gatewayPolicies) Latest(done func(*policy.View, error)) { done(nil, p.gateway.ReadOnlyError()) }
 
-// Bounds implements admin.Policies. It returns the configured bounds that a policy's limit must
+// Bounds implements ops.Policies. It returns the configured bounds that a policy's limit must
 // stay within.
 func (p gatewayPolicies) Bounds() limit.Bounds { return p.bounds }
 
-// Set implements commands.Policies. It always fails, because a gateway cannot change policies.
+// Set implements ops.Policies. It always fails, because a gateway cannot change policies.
 func (p gatewayPolicies) Set(_ *policy.Policy, _ *uint64, done func(version uint64, err error)) {
 	done(0, p.gateway.ReadOnlyError())
 }
 
-// Delete implements commands.Policies. It always fails, because a gateway cannot change policies.
+// Delete implements ops.Policies. It always fails, because a gateway cannot change policies.
 func (p gatewayPolicies) Delete(_ string, _ *uint64, done func(existed bool, err error)) {
 	done(false, p.gateway.ReadOnlyError())
 }
@@ -47,8 +47,13 @@ func (p gatewayPolicies) SetGrant(_ policy.Grant, done func(previous int64, err 
 	done(0, p.gateway.ReadOnlyError())
 }
 
-// Replace implements admin.Policies. It always fails, because a gateway cannot change policies.
+// Replace implements ops.Policies. It always fails, because a gateway cannot change policies.
 func (p gatewayPolicies) Replace(_ []*policy.Rule, _ bool, done func(err error)) {
+	done(p.gateway.ReadOnlyError())
+}
+
+// ChangeList implements ops.Policies. It always fails, because a gateway cannot change policies.
+func (p gatewayPolicies) ChangeList(_ []policy.Change, done func(error)) {
 	done(p.gateway.ReadOnlyError())
 }
 

@@ -63,12 +63,10 @@ func TestPageResetsQuotasOneByOne(t *testing.T) {
 	expectReply(t, n, "RL.ALLOW c1 7 30d", "*")
 	kept := []string{"20 of 60", "60 of 100", "6 of 7"}
 	visit(t, n, "/v1/reset?client=c1", "-", "Buckets reset: 1.", "rate: 40 units were used", "50 of 50")
-	for _, route := range []string{"/v1/reset?", "/client/reset?"} {
-		visit(t, n, route+"client=c1", "used=100", "Nothing was reset", "The counts of the policies day, year and RL.ALLOW stay")
-		visit(t, n, route+"key=c1", "-", "1 of 7 units are used")
-		for _, form := range []string{"-", "used=", "used=many", "used=5"} {
-			visit(t, n, route+"client=c1&policy=year", form, "needs a confirmation", "40 of 100 units are used")
-		}
+	visit(t, n, "/v1/reset?client=c1", "used=100", "Nothing was reset", "The counts of the policies day, year and RL.ALLOW stay")
+	visit(t, n, "/v1/reset?key=c1", "-", "1 of 7 units are used")
+	for _, form := range []string{"-", "used=", "used=many", "used=5"} {
+		visit(t, n, "/v1/reset?client=c1&policy=year", form, "needs a confirmation", "40 of 100 units are used")
 	}
 	page := visit(t, n, "/?client=c1", "", kept...)
 	if strings.Contains(page, "Reset limits") {

@@ -32,7 +32,7 @@ func startPageNode(t *testing.T) *Node {
 func expectPage(t *testing.T, n *Node, path string, texts ...string) {
 	t.Helper()
 	method, form := http.MethodGet, ""
-	if strings.HasPrefix(path, "/client/") {
+	if strings.HasPrefix(path, "/v1/block?") || strings.HasPrefix(path, "/v1/unblock?") {
 		method, form = http.MethodPost, "for=1h"
 	}
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.AdminAddr()+path, strings.NewReader(form))
@@ -75,8 +75,8 @@ func TestPageFindsAGroupOfAddresses(t *testing.T) {
 	const group = "?bucket=10.0.0.0%2F24&client=10.0.0.0%2F24&policy=logins"
 	expectPage(t, n, "/", `href="/`+group)
 	expectPage(t, n, "/"+group, "Denied.", "0 of 1")
-	expectPage(t, n, "/client/block"+group, "would deny every address in it")
-	visit(t, n, "/client/reset"+group, "used=1", "Buckets reset: 1")
+	expectPage(t, n, "/v1/block"+group, "would deny every address in it")
+	visit(t, n, "/v1/reset"+group, "used=1", "Buckets reset: 1")
 	expectReply(t, n, "RL.CHECK 10.0.0.2 ENDPOINT 'POST /login'", "*10\r\n:1")
 }
 
@@ -104,17 +104,17 @@ func TestExemptionLiftsOtherRequestsOnThePage(t *testing.T) {
 
 func TestPageSaysWhatBlockAndUnblockLeave(t *testing.T) {
 	n := startPageNode(t)
-	expectPage(t, n, "/client/block?client=ann", "the exemption partners lifts its scope", "The next request is allowed by")
-	expectPage(t, n, "/client/block?client=198.51.100.7", "The block was stored.", "Blocked.")
+	expectPage(t, n, "/v1/block?client=ann", "the exemption partners lifts its scope", "The next request is allowed by")
+	expectPage(t, n, "/v1/block?client=198.51.100.7", "The block was stored.", "Blocked.")
 	for client, policy := range map[string]string{"eve": "banned", "192.0.2.7": "network", "203.0.113.7": "abuse"} {
-		expectPage(t, n, "/client/block?client="+client, "The block was stored.")
-		expectPage(t, n, "/client/unblock?client="+client, "The policy "+policy+" still blocks", "Blocked until")
+		expectPage(t, n, "/v1/block?client="+client, "The block was stored.")
+		expectPage(t, n, "/v1/unblock?client="+client, "The policy "+policy+" still blocks", "Blocked until")
 	}
-	expectPage(t, n, "/client/unblock?client=192.0.2.0/24", "nothing was removed. The policy network still blocks")
+	expectPage(t, n, "/v1/unblock?client=192.0.2.0/24", "nothing was removed. The policy network still blocks")
 
-	expectPage(t, n, "/client/block?client=2001:db8:3::1", "Blocked.", "block:2001:db8:3::/64")
+	expectPage(t, n, "/v1/block?client=2001:db8:3::1", "Blocked.", "block:2001:db8:3::/64")
 	expectReply(t, n, "RL.POLICY.SET one LIMIT 0 CLIENT 2001:DB8:3:0::2", ":")
-	expectPage(t, n, "/client/unblock?client=2001:db8:3::2", "Blocks removed: 3.", "The next request is allowed by")
+	expectPage(t, n, "/v1/unblock?client=2001:db8:3::2", "Blocks removed: 3.", "The next request is allowed by")
 }
 
 func TestExemptRequestsAreCounted(t *testing.T) {
@@ -154,7 +154,7 @@ func TestPageShowsRecordsAndSharedBuckets(t *testing.T) {
 	expectReply(t, n, "RL.CHECK bob TIER pro COST 30", "*10\r\n:1")
 	expectPage(t, n, "/?client=bob", "Denied for some requests", "0 of 10<", "70 of 100")
 	expectPage(t, n, "/clients", `href="/?bucket=bob&client=bob&policy=pro-year"`)
-	visit(t, n, "/client/reset?client=bob&policy=yearly", "used=30", "Buckets reset: 1")
+	visit(t, n, "/v1/reset?client=bob&policy=yearly", "used=30", "Buckets reset: 1")
 }
 
 func TestPageSelectsThePlanOfOtherEndpoints(t *testing.T) {

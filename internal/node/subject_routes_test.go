@@ -134,7 +134,7 @@ func TestSubjectErrors(t *testing.T) {
 		{"/v1/block?client=a", `{"fro": "1h"}`, "the body must be"},
 		{"/v1/block?client=a&dry_run=true", "{}", "dry_run"},
 		{"/v1/reset?range=10.0.0.0/8", "{}", "has no buckets"},
-		{"/client/block?client=a", "{}", "cross-origin"},
+		{"/client/grant?client=a", "{}", "cross-origin"},
 	} {
 		expectJSON(t, n, test.path, test.body, test.want)
 	}

@@ -14,7 +14,7 @@ type attempt struct {
 	core    *Core
 	caller  Caller
 	action  Action
-	records *policy.Records // from the beginning, because a program's own store may hold its lock at the end
+	records *policy.Records // from the beginning, so that end also hides the keys that the change removes
 	dryRun  bool            // nothing is logged
 	routine bool            // the log may summarize the line if it repeats
 	attrs   []any           // pairs as for slog; end hides the API keys of records, but no others

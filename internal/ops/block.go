@@ -94,16 +94,16 @@ func (q *inquiry) store(
 	return stored, err
 }
 
-// write makes the changes of a list at once if it can, and others one by one. It returns the names of those
+// write makes the changes of a list at once, and others one by one. It returns the names of those
 // that it has made, even after an error.
 func (q *inquiry) write(ctx context.Context, a *attempt, changes []policy.Change) (names []string, err error) {
-	if store, unable := a.listStore(); q.kind == kindList && unable == nil {
-		if err := changeList(ctx, store, changes); err != nil {
+	policies := a.stores().Policies
+	if q.kind == kindList {
+		if err := changeList(ctx, policies, changes); err != nil {
 			return nil, err
 		}
 		return slices.Concat(namesByChange(changes)), nil
 	}
-	policies := a.stores().Policies
 	for _, c := range changes {
 		version := &cmp.Or(c.Old, &policy.Rule{}).Version
 		if c.New == nil {
@@ -210,8 +210,7 @@ func scopeForBlock(view *policy.View, value string) (string, error) {
 			contested[rule.ScopeName()] = true
 		}
 	}
-	// A 17th scope would fail while the cluster has an old member, and would otherwise rule out a rollback.
-	full := len(inUse) == policy.MaxScopes || len(inUse) == policy.ScopeLimit
+	full := len(inUse) == policy.ScopeLimit
 	for _, scope := range scopes {
 		if !contested[scope] && (inUse[scope] || !full) {
 			return scope, nil

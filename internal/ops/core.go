@@ -23,13 +23,23 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// Policies is the replicated set of policies, as admin.Policies describes it.
+// Policies is the replicated set of policies. Each write calls done exactly once, within a bounded time and from any
+// goroutine. A write can fail with policy.ErrNotWritten, policy.ErrOutcomeUnknown, a *policy.VersionError or a
+// validation error, possibly wrapped. Every done may use the store.
 type Policies interface {
+	// View returns this node's current policies, which may lag behind the cluster. Latest passes done a view that
+	// includes all earlier changes made through any node.
 	View() *policy.View
-	Latest(done func(*policy.View, error)) // done may write to the store
+	Latest(done func(*policy.View, error))
+	// Set stores a policy and Delete removes one. If ifVersion is not nil, it must equal the policy's current
+	// version; 0 means that the policy must not exist.
 	Set(p *policy.Policy, ifVersion *uint64, done func(version uint64, err error))
 	Delete(name string, ifVersion *uint64, done func(existed bool, err error))
+	// Replace atomically stores all policies in set. It deletes all other policies unless keep is true. It leaves
+	// temporary policies alone.
 	Replace(set []*policy.Rule, keep bool, done func(err error))
+	// ChangeList makes all changes of one list, or none. Each old policy must still have its version.
+	ChangeList(changes []policy.Change, done func(error))
 	Bounds() limit.Bounds
 }
 
@@ -43,46 +53,46 @@ type Stores struct {
 // Explained is what one policy would do with a request.
 type Explained = buckets.Explained
 
-// Clients reaches the buckets of a client on all nodes, as buckets.Service does.
-type Clients interface {
+// Buckets reaches the buckets on whichever nodes own them, as buckets.Service does. Its methods are safe for
+// concurrent use, and return within a bounded time.
+type Buckets interface {
+	// Explain returns what each matching policy would do with the request now. It charges nothing.
 	Explain(ctx context.Context, about *policy.Request) ([]Explained, error)
-	ResetClient(ctx context.Context, about *policy.Request) (int64, error)
+	// InspectBucket and ResetBucket fail if the name cannot belong to any bucket. ResetBucket fills a bucket and ends
+	// its penalty, and reports whether that changed anything.
+	InspectBucket(ctx context.Context, name bucketname.Name) (bucketname.State, error)
+	ResetBucket(ctx context.Context, name bucketname.Name) (bool, error)
+	// ListUsage returns a page of the buckets of a policy or a shared bucket. from is "" or the Next of a page.
+	// ListPrevious does so for the buckets that have a previous window.
+	ListUsage(ctx context.Context, name, from string) (activity.UsagePage, error)
+	ListPrevious(ctx context.Context, name, from string) (activity.UsagePage, error)
 }
 
-// Core is what the functions work on. A program that assembles admin or commands itself may lack all
-// but Now, Log and Activity, and its entrance then offers fewer functions.
+// Core is what the functions work on.
 type Core struct {
 	Stores
 
 	Now func() int64 // Unix nanoseconds
 	Log *slog.Logger
+	Go  func(work func()) // runs work without holding up the caller
 
-	Signed    func(history.Origin) Stores // the stores whose writes the history attributes to an origin
-	History   history.Store               // nil on a gateway
-	NoteReset func(history.Origin, []history.Erased)
-
-	Clients   Clients
-	Buckets   bucketname.Store
-	Backups   backup.Cluster
-	Activity  func(done func(activity.Report)) // gathers the report of all nodes
-	ListUsage func(ctx context.Context, name, from string) (activity.UsagePage, error)
-	// ListPrevious is ListUsage for the buckets that have a previous window.
-	ListPrevious func(ctx context.Context, name, from string) (activity.UsagePage, error)
-
+	Buckets  Buckets
+	Backups  backup.Cluster
+	Activity func(done func(activity.Report)) // gathers the report of all nodes
 	// Missing returns the slots without a copy, as far as this node knows.
 	Missing func() activity.Missing
-	// CheckedBackups is Backups with steps that fail unless check succeeds.
-	CheckedBackups func(check func() error) backup.Cluster
-
-	// NoteBackup sets LastBackup to now, in Unix seconds. It is 0 before. Both are nil on a gateway.
-	NoteBackup func()
-	LastBackup func() uint64
-
+	// Denials searches the logs of all nodes but those in skip, and names the nodes that do not answer.
+	Denials func(ids []denylog.ID, skip []string) (_ []denylog.Run, missing []string)
 	// NodeChanges has the changes of members that the admin server offers, by the verbs of their commands.
 	NodeChanges map[string]NodeChange
 
-	// Denials searches the logs of all nodes but those in skip, and names the nodes that do not answer.
-	Denials func(ids []denylog.ID, skip []string) (_ []denylog.Run, missing []string)
+	// These are nil on a gateway.
+	Signed         func(history.Origin) Stores // the stores whose writes the history attributes to an origin
+	History        history.Store
+	NoteReset      func(history.Origin, []history.Erased)
+	CheckedBackups func(check func() error) backup.Cluster // Backups with steps that fail unless check succeeds
+	NoteBackup     func()                                  // sets LastBackup to now
+	LastBackup     func() uint64                           // in Unix seconds, or 0
 
 	// The admin server sets these for the functions that only it offers.
 	Ready    func() error // why the node cannot serve requests
@@ -90,19 +100,10 @@ type Core struct {
 }
 
 // View returns this node's policies and records, which may lag behind the cluster.
-func (c *Core) View() *policy.View {
-	if c.Policies == nil {
-		return &policy.View{}
-	}
-	return c.Policies.View()
-}
+func (c *Core) View() *policy.View { return c.Policies.View() }
 
 // CatchUp passes done the latest policies, or else this node's. It is for functions that need no leader.
 func (c *Core) CatchUp(done func(*policy.View, error)) {
-	if c.Policies == nil {
-		done(c.View(), nil)
-		return
-	}
 	c.Policies.Latest(func(view *policy.View, err error) {
 		if err != nil {
 			view = c.View()
@@ -114,7 +115,7 @@ func (c *Core) CatchUp(done func(*policy.View, error)) {
 // domain returns the Envoy domain that a name such as envoy:shop stands for, or nil.
 func (c *Core) domain(view *policy.View, name string) *envoyconfig.Domain {
 	domain, ok := strings.CutPrefix(name, envoyconfig.NamePrefix)
-	if !ok || c.Domains == nil || view.Get(name) != nil {
+	if !ok || view.Get(name) != nil {
 		return nil
 	}
 	return c.Domains.View().Get(domain)

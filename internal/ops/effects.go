@@ -29,13 +29,13 @@ func (c *Core) lostQuotas(ctx context.Context, before, after *policy.View, names
 }
 
 // afterWrite passes done the result of lostQuotas for a policy that was just written. It does not hold up the
-// store, whose callback calls it. A program's own store gets no result, because it may expect the reply at once.
+// store, whose callback calls it.
 func (c *Core) afterWrite(before *policy.View, name string, done func(lost []string)) {
-	if before.Records().Len() == 0 || c.Signed == nil {
+	if before.Records().Len() == 0 {
 		done(nil)
 		return
 	}
-	go func() { done(c.lostQuotas(context.Background(), before, c.View(), name)) }()
+	c.Go(func() { done(c.lostQuotas(context.Background(), before, c.View(), name)) })
 }
 
 // effects says what changes do to the quotas that are in use, as in "policy month: ends the month of 997
@@ -100,8 +100,8 @@ func dateWarnings(view *policy.View, changes []policy.RecordChange) []string {
 // count is not complete either while slots have no copy.
 func (c *Core) countUsed(ctx context.Context, name string) (n int, complete bool) {
 	exact := c.exactness("the count", true)
-	for from := ""; c.ListUsage != nil && ctx.Err() == nil; {
-		page, err := exact.page(ctx, c.ListUsage, name, from)
+	for from := ""; ctx.Err() == nil; {
+		page, err := exact.page(ctx, c.Buckets.ListUsage, name, from)
 		n += len(page.Usage)
 		if from = page.Next; err != nil || from == "" {
 			return n, err == nil && page.Warning == ""

@@ -12,6 +12,16 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
+// listedBuckets can only list buckets.
+type listedBuckets struct {
+	Buckets
+	list listFunc
+}
+
+func (b listedBuckets) ListUsage(ctx context.Context, name, from string) (activity.UsagePage, error) {
+	return b.list(ctx, name, from)
+}
+
 func TestEffects(t *testing.T) {
 	read := func(text string) []*policy.Rule {
 		set, _, err := policy.CheckSet(strings.NewReader("policies: ["+text+"]"), limit.DefaultBounds())
@@ -24,7 +34,7 @@ func TestEffects(t *testing.T) {
 		return "{name: " + name + ", limit: 9, algo: fixed-window, " + more + "},"
 	}
 	// Each policy has two pages of three buckets, unless its name says otherwise.
-	core := Core{ListUsage: func(_ context.Context, name, from string) (page activity.UsagePage, _ error) {
+	list := func(_ context.Context, name, from string) (page activity.UsagePage, _ error) {
 		switch {
 		case name == "idle":
 			return page, nil
@@ -35,7 +45,8 @@ func TestEffects(t *testing.T) {
 		}
 		page.Usage = make([]activity.Usage, 3)
 		return page, nil
-	}}
+	}
+	core := Core{Buckets: listedBuckets{list: list}, Missing: func() activity.Missing { return activity.Missing{} }}
 	month := quota("m", "window: 1mo")
 	free, pro := quota("free", "window: 1y, bucket: b, tier: free"), quota("pro", "window: 1y, bucket: b, tier: pro")
 	for _, c := range [][3]string{

@@ -35,13 +35,6 @@ func (c *Core) exactness(what string, incomplete bool) *exactness {
 	return &exactness{core: c, what: what, incomplete: incomplete}
 }
 
-func (c *Core) missing() activity.Missing {
-	if c.Missing == nil {
-		return activity.Missing{}
-	}
-	return c.Missing()
-}
-
 func describeMissing(m activity.Missing) string {
 	const most = 20
 	return fmt.Sprintf("the cluster has no copy of %s while it awaits %s",
@@ -50,7 +43,7 @@ func describeMissing(m activity.Missing) string {
 
 // check judges by this node's state at the moment. Its error is a Conflict.
 func (e *exactness) check() error {
-	m := e.core.missing()
+	m := e.core.Missing()
 	if m.Slots == 0 {
 		return nil
 	}
@@ -67,7 +60,7 @@ func (e *exactness) check() error {
 func (e *exactness) await(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, copyPatience)
 	defer cancel()
-	for !e.incomplete && e.core.missing().Coming {
+	for !e.incomplete && e.core.Missing().Coming {
 		if !background.Sleep(ctx, copyPause) {
 			break
 		}
@@ -108,7 +101,7 @@ func (e *exactness) page(ctx context.Context, list listFunc, name, from string) 
 
 // MissingNote returns a sentence for a view of single clients, or "" if every slot has a copy.
 func (c *Core) MissingNote() string {
-	m := c.missing()
+	m := c.Missing()
 	if m.Slots == 0 {
 		return ""
 	}

@@ -42,9 +42,7 @@ func (c *Core) ChangeRecord(caller Caller, change policy.RecordChange, done func
 	}
 	moved := dateWarnings(view, changes)
 	a.stores().Records.ChangeRecords(changes, func(stored policy.RecordResult, err error) {
-		if c.Signed != nil { // a program's own store may hold its lock here
-			view = c.View() // the write has brought it up to date
-		}
+		view := c.View() // the write has brought it up to date
 		result := ChangedRecord{RecordResult: stored}
 		if err == nil && change.Delete && !stored.Existed {
 			err = ErrNoRecord

@@ -15,7 +15,7 @@ import (
 // findDenials fills q.denials, after find. It does not wait again for the nodes that report lacks.
 func (q *inquiry) findDenials(report *activity.Report) {
 	ids := q.deniedAs()
-	if q.core.Denials == nil || len(ids) == 0 {
+	if len(ids) == 0 {
 		return
 	}
 	runs, missing := q.core.Denials(ids, report.Missing)
@@ -32,7 +32,7 @@ func (q *inquiry) findDenials(report *activity.Report) {
 	if missing = append(missing, report.Missing...); len(missing) > 0 {
 		slices.Sort(missing)
 		q.notes = append(q.notes, "Recent denials are missing from "+display.Readable(display.List(missing, topShown))+
-			": no answer, or a release before 0.4.0.")
+			": no answer.")
 	}
 }
 

@@ -62,7 +62,7 @@ func (q *inquiry) guessesOfAlias(alias string) []bucketname.Name {
 // guessesOfDomains returns the descriptors that have value in one entry, and otherwise what their file spells out.
 func (q *inquiry) guessesOfDomains(value string) (names []bucketname.Name) {
 	misplaced := func(e input.Pair) bool { return e.Value == value && !q.mayHave(e.Key, value) }
-	for _, domain := range q.domains() {
+	for _, domain := range q.core.Domains.View().All() {
 		for _, entries := range domain.Descriptors(value, maxGuesses) {
 			if !slices.ContainsFunc(entries, misplaced) {
 				name := bucketname.Name{Policy: envoyconfig.NamePrefix + domain.Name, Bucket: input.FormatPairs(entries)}
@@ -71,13 +71,6 @@ func (q *inquiry) guessesOfDomains(value string) (names []bucketname.Name) {
 		}
 	}
 	return names
-}
-
-func (q *inquiry) domains() []*envoyconfig.Domain {
-	if q.core.Domains == nil {
-		return nil
-	}
-	return q.core.Domains.View().All()
 }
 
 // unsearchable lists the policies and the rules of domains that may have a bucket of the subject which no guess
@@ -96,7 +89,7 @@ func (q *inquiry) unsearchable() string {
 			add(rule.Name, rule.Per)
 		}
 	}
-	for _, domain := range q.domains() {
+	for _, domain := range q.core.Domains.View().All() {
 		for _, keys := range domain.OpenKeys() {
 			inClear := !domain.Policies && slices.ContainsFunc(keys, envoyconfig.IsSecret)
 			if q.caller.Sees("") && (len(keys) > 1 || lacksKey && inClear) {

@@ -65,7 +65,7 @@ func (c *Core) Panel(
 	if c.ReadOnly() == nil {
 		p.WiderBlocks = q.widerBlocks()
 	}
-	if c.ReadOnly() == nil && c.Records != nil && q.isKnownClient(p.Outcome) {
+	if c.ReadOnly() == nil && q.isKnownClient(p.Outcome) {
 		p.Plan = q.newPlanOffers()
 	}
 	if caller.Check(Reset.Commands()...) == nil && c.ReadOnly() == nil {
@@ -118,9 +118,6 @@ func (q *inquiry) newResetOffers(ctx context.Context, confirm bool) (offers Rese
 
 // partialQuotas returns the quotas that look full, although an undo or a failed node may bring units back.
 func (q *inquiry) partialQuotas(ctx context.Context) []foundRow {
-	if q.core.Buckets == nil {
-		return nil
-	}
 	full := filter(q.rows, func(r *foundRow) bool { return r.isQuota() && !r.shared && !r.used() && !r.Unknown })
 	read, _ := q.readAgain(ctx, full) // it fails only for a used row
 	return filter(read, (*foundRow).Partial)
@@ -128,9 +125,6 @@ func (q *inquiry) partialQuotas(ctx context.Context) []foundRow {
 
 // newConfirmation returns nil if the row has no units to erase, or if they cannot be read.
 func (q *inquiry) newConfirmation(ctx context.Context, row *foundRow) (_ *adminapi.RefilledBucket, caveats []string) {
-	if q.core.Buckets == nil {
-		return nil, nil
-	}
 	rows, _ := q.readAgain(ctx, []foundRow{*row})
 	if len(rows) == 0 || rows[0].Unknown || !rows[0].used() && !rows[0].Partial() {
 		return nil, nil

@@ -23,12 +23,9 @@ func (c *Core) Usage(ctx context.Context, caller Caller, q UsageQuery) (activity
 	if err := caller.Check("rl.usage"); err != nil {
 		return activity.UsagePage{}, err
 	}
-	list := c.ListUsage
+	list := c.Buckets.ListUsage
 	if q.Previous {
-		list = c.ListPrevious
-	}
-	if list == nil {
-		return activity.UsagePage{}, errorf(NotFound, "this server has no such list")
+		list = c.Buckets.ListPrevious
 	}
 	page, err := c.exactness("the list", q.Incomplete).page(ctx, list, q.Name, q.From)
 	switch {

@@ -25,7 +25,7 @@ func runOn(t *testing.T, n *harness.Node, command string) string {
 // postReset submits a form of the status page.
 func postReset(t *testing.T, n *harness.Node, query, form string) {
 	t.Helper()
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.AdminAddr+"/client/reset?"+query,
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.AdminAddr+"/v1/reset?"+query,
 		strings.NewReader(form))
 	if err != nil {
 		t.Fatal(err)

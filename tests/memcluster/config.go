@@ -6,6 +6,7 @@ import (
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/entrance/acl"
+	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/ops/buckets"
 	"github.com/rlserver/rlserver/internal/report/activity"
@@ -47,7 +48,9 @@ func (c Config) Build() (*decide.Engine, *buckets.Service, *commands.Dispatcher)
 	engine := decide.New(c.Config)
 	service := buckets.New(engine, nil)
 	core := c.Commands.Ops
-	core.Stores = ops.Stores{Policies: c.Policies, Records: c.Policies}
+	core.Stores = ops.Stores{Policies: c.Policies, Records: c.Policies, Domains: noDomains{}}
+	core.Buckets = service
+	core.Go = func(work func()) { work() } // Exchange does not wait for another goroutine
 	if core.Activity == nil {
 		core.Activity = func(done func(activity.Report)) { done(activity.Merge(engine.Top().Report(core.Now()))) }
 	}
@@ -60,3 +63,9 @@ type server struct{ commands.Server }
 
 // Describe implements commands.Server.
 func (server) Describe() commands.ServerInfo { return commands.ServerInfo{} }
+
+// noDomains has no Envoy domains, and panics if a command changes them.
+type noDomains struct{ envoyconfig.Store }
+
+// View implements envoyconfig.Store.
+func (noDomains) View() *envoyconfig.Set { return nil }

@@ -10,7 +10,7 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// InspectBucket implements bucketname.Store.
+// InspectBucket implements ops.Buckets.
 func (s *Service) InspectBucket(ctx context.Context, name bucketname.Name) (bucketname.State, error) {
 	domain := s.Domain([]byte(name.Policy))
 	if domain != nil {

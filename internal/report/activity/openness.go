@@ -1,6 +1,6 @@
 package activity
 
-// Openness is what a node lets a caller do without a password. A greater value allows more, and 0 is unknown.
+// Openness is what a node lets a caller do without a password. A greater value allows more.
 type Openness uint8
 
 // The values are sent to other nodes, and must not change.

@@ -19,7 +19,7 @@ const (
 	RebalanceRests  Rebalance = "rests until the members change"
 )
 
-// The states of a member. They have no type, because commands.NodeInfo.State is a released string.
+// The states of a member.
 const (
 	StateAlive       = "alive"
 	StateDraining    = "draining"

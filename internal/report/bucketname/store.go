@@ -1,19 +1,9 @@
 package bucketname
 
 import (
-	"context"
-
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
-
-// Store reads and refills named buckets, on whichever nodes own them. Its methods are safe for concurrent
-// use, and return within a bounded time. They fail if a name cannot belong to any bucket.
-type Store interface {
-	InspectBucket(ctx context.Context, name Name) (State, error)
-	// ResetBucket fills a bucket and ends its penalty, and reports whether that changed anything.
-	ResetBucket(ctx context.Context, name Name) (bool, error)
-}
 
 // State is what a bucket would do with a request of one unit.
 type State struct {
@@ -23,7 +13,7 @@ type State struct {
 	// Decision has the Remaining and ResetMS of the bucket as it is.
 	Decision  limit.Decision
 	Used      int64 // as in RL.USAGE, so it can exceed the limit
-	AtMost    bool  // Decision.WaitMS is only an upper bound, because the owner is too old to tell
+	AtMost    bool  // Decision.WaitMS is only an upper bound, because the owner could not tell
 	Penalized bool
 	Shadow    bool // the bucket belongs to a domain's rule in shadow mode
 	Unknown   bool // the bucket's owner did not answer, so Decision is not valid
