@@ -16,8 +16,8 @@ import (
 )
 
 // EncodingAdvice ends a message about text in an unknown encoding, where the flag --encoding exists.
-const EncodingAdvice = "name its encoding, such as --encoding windows-1252 for Western Europe " +
-	"or --encoding windows-1250 for Central Europe"
+const EncodingAdvice = "name its encoding with --encoding, such as windows-1252 (Western Europe), " +
+	"windows-1250 (Central Europe) or utf-16le"
 
 // Encoding is the value of --encoding. The zero value means UTF-8. A byte order mark overrides it.
 // The errors of its readers offer that flag.
