@@ -76,7 +76,7 @@ func (s *Server) forget(w http.ResponseWriter, r *http.Request) error {
 
 // readObject decodes a JSON body into object. complete then reports whether it has all required fields.
 func (s *Server) readObject(w http.ResponseWriter, r *http.Request, object any, complete func() bool, example string) error {
-	text, err := s.readBody(w, r, maxFormBody)
+	text, err := s.readText(w, r, maxFormBody)
 	switch {
 	case !sendsJSON(r):
 		return problemf(http.StatusUnsupportedMediaType, "Content-Type must be application/json")

@@ -117,7 +117,7 @@ func (s *Server) readAction(w http.ResponseWriter, r *http.Request) (*adminapi.B
 		body.Shorten = r.PostFormValue(adminapi.ShortenParameter) != ""
 		return &body, refuseDryRun(r)
 	}
-	text, err := s.readBody(w, r, adminapi.MaxListBytes)
+	text, err := s.readText(w, r, adminapi.MaxListBytes)
 	if err != nil {
 		return nil, err
 	}

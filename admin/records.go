@@ -151,7 +151,7 @@ func refuseConditions(r *http.Request) error {
 
 // readJSON passes the body of r to read, which must read one value.
 func (s *Server) readJSON(w http.ResponseWriter, r *http.Request, read func(recordjson.Reader) error) error {
-	text, err := s.readBody(w, r, maxRecordsBody)
+	text, err := s.readText(w, r, maxRecordsBody)
 	if err != nil {
 		return err
 	}
