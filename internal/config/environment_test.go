@@ -39,7 +39,7 @@ func TestVariablesFromFiles(t *testing.T) {
 	}
 }
 
-func TestDataDirectoryWithLineEndIsKept(t *testing.T) {
+func TestDataDirectoryWithLineEndMustBeRenamed(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("a name cannot have a line end")
 	}
@@ -47,11 +47,15 @@ func TestDataDirectoryWithLineEndIsKept(t *testing.T) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := parseEnvironment(map[string]string{"RLSERVER_DIR": dir})
-	if err != nil {
+	variables := map[string]string{"RLSERVER_DIR": dir}
+	if _, err := parseEnvironment(variables); err == nil || !strings.Contains(err.Error(), `data\r" has a line end`) {
+		t.Errorf("got %v", err)
+	}
+	renamed := strings.TrimSpace(dir)
+	if err := os.Rename(dir, renamed); err != nil {
 		t.Fatal(err)
 	}
-	if cfg.Cluster.Dir != dir || len(cfg.warnings()) != 1 {
-		t.Errorf("got %q and the warnings %q", cfg.Cluster.Dir, cfg.warnings())
+	if cfg, err := parseEnvironment(variables); err != nil || cfg.Cluster.Dir != renamed {
+		t.Errorf("after the renaming: %v", err)
 	}
 }
