@@ -3,33 +3,43 @@ package main
 import (
 	_ "embed"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/cli"
 	"github.com/rlserver/rlserver/internal/config"
 )
 
-// writeDocs runs `rlserver docs DIR`, which generates the reference pages. Tests fail if the pages
-// in docs/reference are stale. With --man in place of DIR, it prints the man page for the packages.
-func writeDocs(args []string, stdout io.Writer) error {
-	if len(args) != 1 {
-		return errors.New("usage: rlserver docs DIR")
+// docsCommand returns `rlserver docs DIR`, which generates the reference pages. With --man in place of DIR, it
+// prints the man page for the packages.
+func docsCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "docs", Hidden: true}
+	man := cmd.Flags().Bool("man", false, "print the man page")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case *man:
+			return writeManPage(cmd.OutOrStdout(), cmd.Root())
+		case len(args) != 1:
+			return errors.New("usage: rlserver docs DIR")
+		}
+		return writeDocs(args[0])
 	}
-	if args[0] == "--man" {
-		_, err := io.WriteString(stdout, cli.ManPage(fullVersion()))
-		return err
-	}
+	return cmd
+}
+
+// writeDocs writes the generated pages into dir. Tests fail if those in docs/reference are stale.
+func writeDocs(dir string) error {
 	return errors.Join(
-		writePage(filepath.Join(args[0], "commands.md"), commands.Markdown),
-		writePage(filepath.Join(args[0], "configuration.md"), configurationPage),
-		writePage(filepath.Join(args[0], "metrics.md"), admin.MetricsPage),
+		writePage(filepath.Join(dir, "commands.md"), commands.Markdown),
+		writePage(filepath.Join(dir, "configuration.md"), configurationPage),
+		writePage(filepath.Join(dir, "metrics.md"), admin.MetricsPage),
 	)
 }
 
@@ -52,10 +62,10 @@ func configurationPage(w io.Writer) error {
 	page.WriteString(configurationIntro)
 	for _, group := range config.FlagGroups() {
 		fmt.Fprintf(&page, "\n### %s\n\n", group.Title)
-		for _, f := range group.Flags {
-			_, usage := flag.UnquoteUsage(f)
+		group.Flags.VisitAll(func(f *pflag.Flag) {
+			_, usage := pflag.UnquoteUsage(f)
 			fmt.Fprintf(&page, "- `--%s`: %s.%s\n", f.Name, usage, flagNotes(f))
-		}
+		})
 	}
 	page.WriteString("\n### Available only through CONFIG SET\n\n")
 	for _, s := range commands.RunTimeSettings() {
@@ -66,7 +76,7 @@ func configurationPage(w io.Writer) error {
 }
 
 // flagNotes describes a flag's default, and whether CONFIG SET can change the flag.
-func flagNotes(f *flag.Flag) (notes string) {
+func flagNotes(f *pflag.Flag) (notes string) {
 	if f.DefValue != "" && f.DefValue != "false" {
 		notes = " Default: `" + f.DefValue + "`."
 	}

@@ -7,16 +7,13 @@ package main
 
 import (
 	"context"
-	"errors"
-	"flag"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
 	"runtime/debug"
-	"slices"
-	"strings"
 	"syscall"
+
+	"github.com/spf13/cobra"
 
 	"github.com/rlserver/rlserver/internal/cli"
 	"github.com/rlserver/rlserver/internal/config"
@@ -27,6 +24,8 @@ func main() { os.Exit(runOn(withFaults(node.SystemPlatform()))) }
 
 // runOn installs the signal handlers, runs the program and returns its exit code.
 func runOn(platform node.Platform) int {
+	cobra.EnableCommandSorting = false // the help keeps the order of the table
+	cobra.MousetrapHelpText = ""       // on Windows, a double click starts the server
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
@@ -39,36 +38,16 @@ func runOn(platform node.Platform) int {
 // run executes a subcommand or the server, and returns the exit code. Canceling ctx stops the
 // server, and a signal on hangup reloads its users and certificates.
 func run(ctx context.Context, platform node.Platform, args []string, lookupEnv func(string) (string, bool), hangup <-chan os.Signal, stdout, stderr io.Writer) int {
-	process := cli.Process{Version: fullVersion(), LookupEnv: lookupEnv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr}
-	process.Interactive = cli.AreTerminals(os.Stdin, stderr)
+	process := cli.Process{
+		Version: fullVersion(), LookupEnv: lookupEnv, Stdin: os.Stdin, Stdout: stdout, Stderr: stderr,
+		Hidden: []*cobra.Command{docsCommand()},
+		Serve: func(ctx context.Context, cfg *config.Config) int {
+			log := openLog(stderr, cfg.LogFormat, &cfg.LogLevel)
+			return log.close(serve(ctx, cfg, platform, hangup, log.Logger))
+		},
+	}
 	if gogc, _ := lookupEnv("GOGC"); gogc == "" {
 		process.SaveMemory = func() { debug.SetGCPercent(25) }
 	}
-	if code, found := cli.Run(ctx, args, process); found {
-		return code
-	}
-	first, rest := "", args
-	if len(args) > 0 {
-		first, rest = args[0], args[1:]
-	}
-	switch {
-	case first == "docs":
-		return cli.Report(stderr, writeDocs(rest, stdout))
-	case first != "" && first[0] != '-' && !slices.ContainsFunc(rest, cli.IsHelpFlag):
-		return cli.Report(stderr, cli.UnknownCommand(first))
-	}
-	var help strings.Builder
-	cfg, err := config.Parse(args, lookupEnv, &help)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		fmt.Fprint(stdout, cli.Overview(), "\n", &help)
-		return 0
-	case err != nil:
-		return cli.Report(stderr, err)
-	case cfg.PrintVersion:
-		code, _ := cli.Run(ctx, []string{"version"}, process)
-		return code
-	}
-	log := openLog(stderr, cfg.LogFormat, &cfg.LogLevel)
-	return log.close(serve(ctx, cfg, platform, hangup, log.Logger))
+	return cli.Run(ctx, args, process)
 }

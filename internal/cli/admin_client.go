@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
-	"flag"
 	"fmt"
 	"net"
 	"net/http"
@@ -13,6 +12,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/spf13/pflag"
 
 	"github.com/rlserver/rlserver/internal/config"
 )
@@ -45,10 +46,7 @@ type adminClient struct {
 	unknown  bool // a change may have been made without a confirmation
 }
 
-// connectionFlags returns the names of the flags that adminClient.flags adds.
-func connectionFlags() []string { return append(flagsWithVariables(), "timeout") }
-
-func (r *adminClient) flags(fs *flag.FlagSet) {
+func (r *adminClient) flags(fs *pflag.FlagSet) {
 	r.timeout = 10 * time.Second
 	fs.StringVar(&r.url, "url", "http://127.0.0.1:"+adminPort, "`URL` or host:port of the server's --admin-addr; use https:// "+
 		"if the server has --admin-tls; of several, separated by commas, the first that is ready is used")

@@ -3,36 +3,28 @@ package cli
 import (
 	"errors"
 	"io"
-	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/fstest"
 
 	"github.com/rlserver/rlserver/internal/format/backup"
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/policy"
 )
 
-// fakeTerminal is a standard error that is a character device.
-type fakeTerminal struct{ strings.Builder }
-
-func (*fakeTerminal) Stat() (fs.FileInfo, error) {
-	return fstest.MapFS{"tty": {Mode: fs.ModeDevice | fs.ModeCharDevice}}.Stat("tty")
-}
-
 // runAgainst runs a subcommand on a terminal, against a server that answers with handle.
 func runAgainst(t *testing.T, handle http.HandlerFunc, args ...string) outcome {
 	t.Helper()
 	server := httptest.NewServer(handle)
 	defer server.Close()
-	var stdout strings.Builder
-	var stderr fakeTerminal
+	var stdout, stderr strings.Builder
 	noEnv := func(string) (string, bool) { return "", false }
-	code, _ := Run(t.Context(), append(args, "--url", server.URL), Process{LookupEnv: noEnv, Stdout: &stdout, Stderr: &stderr})
+	code := Run(t.Context(), append(args, "--url", server.URL), Process{
+		LookupEnv: noEnv, Stdout: &stdout, Stderr: &stderr, isTerminal: func(stream any) bool { return stream == &stderr },
+	})
 	return outcome{code, stdout.String(), stderr.String()}
 }
 

@@ -5,12 +5,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
-	"io"
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/config"
@@ -23,11 +24,18 @@ type call struct {
 	Process
 
 	command *command
-	flags   *flag.FlagSet
+	cobra   *cobra.Command
+	args    []string // the whole command line
 	words   []string // the arguments other than flags
-	server  adminClient
-	json    bool
-	yes     bool
+
+	// flags has the command's own flags while they are defined, and then also the two other kinds.
+	flags      *pflag.FlagSet
+	connection *pflag.FlagSet // those of server
+	settings   *config.Config // nil unless the command takes the server's flags
+
+	server adminClient
+	json   bool
+	yes    bool
 
 	variables []string // the flags whose values came from the environment
 
@@ -35,15 +43,15 @@ type call struct {
 	warned     bool // that counts are missing
 }
 
-func newCall(cmd *command, args []string, p Process) *call {
-	return &call{Process: p, command: cmd, words: args, flags: flag.NewFlagSet("rlserver "+cmd.name, flag.ContinueOnError)}
-}
-
-// defineFlags adds all flags of a command that is no group, and returns what runs once they are parsed.
+// defineFlags adds the flags that the command's row asks for, and returns what runs once they are parsed.
 func (c *call) defineFlags() action {
 	cmd := c.command
+	c.connection = config.NewFlagSet()
 	if cmd.rights != "" {
-		c.server.flags(c.flags)
+		c.server.flags(c.connection)
+	}
+	if cmd.settings {
+		c.settings = config.New()
 	}
 	if cmd.json {
 		c.boolFlag(&c.json, "json", "print the server's response as JSON")
@@ -54,46 +62,24 @@ func (c *call) defineFlags() action {
 	if cmd.exact {
 		c.boolFlag(&c.incomplete, adminapi.IncompleteParameter, "go ahead although slots have no copy, because nodes have failed")
 	}
+	if cmd.define == nil {
+		return func(context.Context) error { return missingMember(c) }
+	}
 	return cmd.define(c)
 }
 
-// execute does what the command's row in the table says.
-func (c *call) execute(ctx context.Context) error {
-	cmd := c.command
-	if cmd.define == nil {
-		return c.missingMember()
-	}
-	run := c.defineFlags()
-	if !cmd.rawArgs {
-		if err := c.parseFlags(c.words); err != nil {
-			return err
-		}
-	}
-	if cmd.check != nil {
-		if err := cmd.check(c); err != nil {
-			return err
-		}
-	}
-	if cmd.rights != "" {
+// execute calls run, with an open c.server if the command's row asks for that.
+func (c *call) execute(ctx context.Context, run action) error {
+	if rights := c.command.rights; rights != "" {
 		if err := c.readVariables(); err != nil {
 			return err
 		}
-		if err := c.server.open(c, cmd.rights); err != nil {
+		if err := c.server.open(c, rights); err != nil {
 			return err
 		}
 		defer c.server.close()
 	}
 	return run(ctx)
-}
-
-// missingMember returns the error for the name of a group that none of its commands follows.
-func (c *call) missingMember() error {
-	c.words = c.words[:min(len(c.words), 1)]
-	if slices.ContainsFunc(c.words, asksForHelp) {
-		return flag.ErrHelp
-	}
-	names := wordsIn(c.command.name + " ")
-	return fmt.Errorf("%w%s", c.wrongArguments(oneOf(names)), suggestion(strings.Join(c.words, ""), names))
 }
 
 // oneOf joins two or more words as in "a, b or c".
@@ -103,7 +89,7 @@ func oneOf(words []string) string {
 }
 
 func (c *call) boolFlag(value *bool, name, usage string) {
-	c.flags.Var((*config.Bool)(value), name, usage)
+	config.BoolVar(c.flags, value, name, usage)
 }
 
 // formatFlags adds --format, and --json as another way to choose the format asJSON. The first of formats is the
@@ -124,34 +110,15 @@ func (c *call) formatFlags(asJSON string, formats ...string) func() (string, err
 	}
 }
 
-// parseFlags parses flags in any position, and leaves the other arguments in c.words.
-func (c *call) parseFlags(args []string) error {
-	if err := config.MissingValue(c.flags, args); err != nil {
-		return err
-	}
-	c.flags.SetOutput(io.Discard)
-	c.words = nil
-	for {
-		if err := c.flags.Parse(args); err != nil {
-			return fmt.Errorf("%w\n%s --help lists the flags", config.SuggestFlag(c.flags, args, err), c.flags.Name())
-		}
-		if c.flags.NArg() == 0 {
-			return nil
-		}
-		c.words = append(c.words, c.flags.Arg(0))
-		args = c.flags.Args()[1:]
-	}
-}
-
 // isSet reports whether a flag was on the command line.
-func (c *call) isSet(name string) bool { return config.IsSet(c.flags, name) }
+func (c *call) isSet(name string) bool { return c.flags.Changed(name) }
 
 // wrongArguments returns the error for arguments other than those that want describes.
 func (c *call) wrongArguments(want string) error {
 	if len(c.words) > 0 {
 		want += fmt.Sprintf(", got %q", strings.Join(c.words, " "))
 	}
-	return fmt.Errorf("want %s; see %s --help", want, c.flags.Name())
+	return fmt.Errorf("want %s; see %s --help", want, c.cobra.CommandPath())
 }
 
 // errPrinted makes a subcommand exit with 1. Its output has already said why.
@@ -160,9 +127,6 @@ var errPrinted = errors.New("see the output")
 // report prints the command's error, if any, and returns the exit code for it.
 func (c *call) report(err error) int {
 	switch {
-	case errors.Is(err, flag.ErrHelp):
-		c.command.printHelp(c.Stdout)
-		return 0
 	case errors.Is(err, errPrinted):
 		return 1
 	case err == nil || c.command.plainErrors:

@@ -1,5 +1,5 @@
-// Package cli has the subcommands of rlserver. Each is a function of its arguments and streams, so
-// that it can be tested without a process.
+// Package cli has the command line of rlserver, which cobra parses. Each subcommand is a function of its
+// arguments and streams, so that it can be tested without a process.
 package cli
 
 import (
@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/rlserver/rlserver/internal/config"
 )
 
 // Process is what a subcommand may use of its process.
@@ -21,8 +21,11 @@ type Process struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 
-	// Interactive means that a person sees Stderr, and can answer on Stdin.
-	Interactive bool
+	// Serve runs the server, and returns its exit code. Only a command line without a subcommand needs it.
+	Serve func(context.Context, *config.Config) int
+
+	// Hidden has the process's own commands, which no help lists.
+	Hidden []*cobra.Command
 
 	// Dial connects to the server. nil means the operating system's network.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -33,6 +36,9 @@ type Process struct {
 
 	// tick is time.Tick if it is nil.
 	tick ticker
+
+	// isTerminal is the function of this name if it is nil.
+	isTerminal func(stream any) bool
 
 	// dialSite connects to the site of rlserver verify. Run sets it.
 	dialSite func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -45,15 +51,10 @@ func (p Process) getenv(name string) string {
 	return value
 }
 
-// Run executes the subcommand that args[0] names, and returns its exit code. If there is no such
-// subcommand, it does nothing, and found is false.
-func Run(ctx context.Context, args []string, p Process) (code int, found bool) {
-	if len(args) > 0 && args[0] == cobra.ShellCompRequestCmd {
-		return complete(args, p), true
-	}
-	cmd, rest := findCommand("", args)
-	if cmd == nil {
-		return 0, false
+// Run executes the command line args, which lacks the program's name, and returns the exit code.
+func Run(ctx context.Context, args []string, p Process) int {
+	if p.isTerminal == nil {
+		p.isTerminal = isTerminal
 	}
 	if p.tick == nil {
 		p.tick = time.Tick
@@ -62,30 +63,9 @@ func Run(ctx context.Context, args []string, p Process) (code int, found bool) {
 	if p.Dial == nil {
 		p.Dial, p.dialSite = new(net.Dialer).DialContext, dialAsVisitor
 	}
-	c := newCall(cmd, rest, p)
-	return c.report(c.nameVariables(c.execute(ctx))), true
-}
-
-// findCommand returns the command with the longest name that consists of prefix and the first args, or nil.
-func findCommand(prefix string, args []string) (_ *command, rest []string) {
-	for _, cmd := range commandsIn(prefix) {
-		if len(args) == 0 || cmd.name != prefix+args[0] {
-			continue
-		}
-		if member, rest := findCommand(cmd.name+" ", args[1:]); member != nil {
-			return member, rest
-		}
-		return cmd, args[1:]
-	}
-	return nil, nil
-}
-
-// commandsIn returns the commands whose names consist of prefix and one more word.
-func commandsIn(prefix string) []*command {
-	return slices.DeleteFunc(commands(), func(cmd *command) bool {
-		word, ok := strings.CutPrefix(cmd.name, prefix)
-		return !ok || strings.Contains(word, " ")
-	})
+	t := newTree(args, p)
+	t.root.AddCommand(p.Hidden...)
+	return t.report(t.root.ExecuteContextC(ctx))
 }
 
 // Report prints err, if it is not nil, and returns the exit code for it.

@@ -39,7 +39,7 @@ type recordFlags struct {
 
 func setClient(c *call) action {
 	var f recordFlags
-	// The values are checked later, because an error of package flag would quote a misplaced key.
+	// The values are checked later, because an error of package pflag would quote a misplaced key.
 	define := func(values *[]string, name, usage string) {
 		c.flags.Func(name, usage, func(value string) error {
 			*values = append(*values, value)

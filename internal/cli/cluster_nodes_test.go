@@ -31,9 +31,9 @@ func TestRemoveWarnsFirst(t *testing.T) {
 				fmt.Fprintf(w, `{"name": "n1", "nodes": [%s]}`, strings.Join(append(test.nodes, voter, voter), ","))
 			})
 			var output strings.Builder
-			code, _ := Run(t.Context(), []string{"cluster", "remove", "n1", "--url", url}, Process{
+			code := Run(t.Context(), []string{"cluster", "remove", "n1", "--url", url}, Process{
 				LookupEnv: func(string) (string, bool) { return "", false }, Dial: servertest.SocketsOf(t).Dial,
-				Stdin: strings.NewReader("n\n"), Stdout: &output, Stderr: &output, Interactive: true,
+				Stdin: strings.NewReader("n\n"), Stdout: &output, Stderr: &output, isTerminal: onTerminal,
 			})
 			if strings.Contains(output.String(), "cannot lose another voter") != test.warns || (code != 0) != test.asks {
 				t.Errorf("%s: exit %d, and %s", test.nodes, code, &output)

@@ -37,8 +37,8 @@ type moveStatus struct {
 }
 
 func watchCluster(c *call) action {
-	c.server.flags(c.flags)
-	c.flags.Lookup("url").DefValue = "" // the help must not name a default that --addr overrides
+	c.server.flags(c.connection)
+	c.connection.Lookup("url").DefValue = "" // the help must not name a default that --addr overrides
 	addr := c.flags.String("addr", "127.0.0.1:7379", "Redis `address` of any member")
 	var secure bool
 	c.boolFlag(&secure, "tls", "connect with TLS; --addr must then be the member's --tls-addr")

@@ -11,19 +11,16 @@ import (
 	"github.com/mattn/go-isatty"
 )
 
-// AreTerminals reports whether all streams are terminals. Other devices, such as /dev/null, are not.
-func AreTerminals(streams ...any) bool {
-	for _, stream := range streams {
-		if file, ok := stream.(*os.File); !ok || !isatty.IsTerminal(file.Fd()) {
-			return false
-		}
-	}
-	return true
+// isTerminal reports whether stream is a terminal. Other devices, such as /dev/null, are not.
+func isTerminal(stream any) bool {
+	file, ok := stream.(*os.File)
+	return ok && isatty.IsTerminal(file.Fd())
 }
 
 var errDeclined = errors.New("not confirmed; answer yes, or add --yes")
 
-func (c *call) asks() bool { return c.Interactive && !c.yes }
+// asks reports whether a person sees a question and can answer it, and has not given --yes.
+func (c *call) asks() bool { return c.isTerminal(c.Stdin) && c.isTerminal(c.Stderr) && !c.yes }
 
 // confirm asks on a terminal, and fails unless the answer is y or yes. With --yes and in a script, it
 // asks nothing and succeeds.

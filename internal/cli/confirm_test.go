@@ -9,12 +9,14 @@ import (
 	"testing"
 )
 
+func onTerminal(any) bool { return true }
+
 func TestConfirm(t *testing.T) {
 	for answer, want := range map[string]bool{
 		"y\n": true, " YES \r\n": true, "\n": false, "n\n": false, "yesterday\n": false, "y": false, "": false,
 	} {
 		var asked strings.Builder
-		c := call{Process: Process{Stdin: strings.NewReader(answer), Stderr: &asked, Interactive: true}}
+		c := call{Process: Process{Stdin: strings.NewReader(answer), Stderr: &asked, isTerminal: onTerminal}}
 		if err := c.confirm(t.Context(), "Go?"); (err == nil) != want || !strings.HasPrefix(asked.String(), "Go? [y/N] ") {
 			t.Errorf("%q: asked %q, got %v", answer, &asked, err)
 		}
@@ -26,7 +28,7 @@ func TestConfirmEndsWithAnInterrupt(t *testing.T) {
 	defer keyboard.Close()
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
-	c := call{Process: Process{Stdin: stdin, Stderr: io.Discard, Interactive: true}}
+	c := call{Process: Process{Stdin: stdin, Stderr: io.Discard, isTerminal: onTerminal}}
 	if err := c.confirm(ctx, "Go?"); !errors.Is(err, errDeclined) {
 		t.Error(err)
 	}
@@ -38,7 +40,7 @@ func TestNullDeviceIsNoTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
-	if AreTerminals(null) {
+	if isTerminal(null) {
 		t.Error("a cron job would be asked")
 	}
 }

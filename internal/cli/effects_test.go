@@ -37,7 +37,7 @@ func (c askCase) run(t *testing.T, command, text string, effects ...string) outc
 	t.Helper()
 	file := servertest.WriteFile(t, "file", text)
 	words := append(strings.Fields(command+" "+c.flag), file)
-	p := Process{Stdin: strings.NewReader(c.answer), Interactive: c.answer != ""}
+	p := Process{Stdin: strings.NewReader(c.answer), isTerminal: func(any) bool { return c.answer != "" }}
 	got := runIn(t.Context(), p, words[0], words[1:]...)
 	var first strings.Builder
 	for _, effect := range effects {

@@ -26,13 +26,12 @@ Examples:
 `
 
 func health(c *call) action {
-	new(config.Health).Register(c.flags) // only for the help, because ParseHealth reads them with the server's
-	return withoutFlags(checkHealth)(c)
+	h := config.NewHealth(c.flags, c.settings)
+	return func(ctx context.Context) error { return checkHealth(ctx, c, h) }
 }
 
-func checkHealth(ctx context.Context, c *call) error {
-	h, err := config.ParseHealth(c.words, c.LookupEnv)
-	if err != nil {
+func checkHealth(ctx context.Context, c *call, h *config.Health) error {
+	if err := h.Load(c.LookupEnv); err != nil {
 		return err
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, h.URL, http.NoBody)

@@ -2,53 +2,47 @@ package cli
 
 import (
 	"context"
-	"flag"
 	"fmt"
-	"io"
-	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/spf13/cobra"
+
 	"github.com/rlserver/rlserver/internal/config"
 )
 
-// topic is a heading of the overview, with the space-separated names of its commands.
-type topic struct{ title, names string }
-
-// topics has each command whose name is one word, once.
-func topics() []topic {
-	return []topic{
-		{"Set up", "init check verify"},
-		{"Write limits", "policies envoy replay"},
-		{"Serve customers", "clients usage grant"},
-		{"Watch", "status health top explain history"},
-		{"Intervene", "block unblock exempt unexempt reset undo"},
-		{"Maintain", "cluster backup restore inspect"},
-		{"This program", "help version completion"},
-	}
-}
-
-// Overview is the text of rlserver help, with one line for each subcommand or group. It also begins that of --help.
-func Overview() string {
-	var text strings.Builder
-	text.WriteString(`rlserver: a rate limiter that speaks the Redis protocol
+// overviewTemplate is cobra's template for rlserver help. Its text also begins that of rlserver --help.
+const overviewTemplate = `rlserver: {{.Root.Short}}
 
 Usage:
   rlserver [flags]          run the server
   rlserver COMMAND [flags]  run one of the commands below
-`)
-	for _, topic := range topics() {
-		fmt.Fprintf(&text, "\n%s:\n", topic.title)
-		for name := range strings.FieldsSeq(topic.names) {
-			cmd, _ := findCommand("", []string{name})
-			args := cmd.args
-			if cmd.define == nil || strings.Contains(args, " ") {
-				args = "..."
-			}
-			fmt.Fprintf(&text, "  rlserver %-16s %s\n", cmd.name+" "+args, cmd.summary)
-		}
+{{range $topic := .Root.Groups}}
+{{.Title}}:
+{{range $.Root.Commands}}{{if eq .GroupID $topic.ID}}  {{rpad .Annotations.brief 25}} {{.Short}}
+{{end}}{{end}}{{end}}`
+
+// helpTemplate is cobra's template for the help of a subcommand or a group.
+const helpTemplate = `{{.CommandPath}}: {{.Short}}
+
+{{if .HasSubCommands}}Usage:
+{{range .Commands}}  {{rpad .UseLine 38}} {{.Short}}
+{{end}}
+Each command lists its flags with --help.
+{{else}}Usage: {{.UseLine}}
+{{end}}
+{{.Long}}`
+
+// describe gives cobra the texts for the templates. c.flags must have only the command's own flags.
+func (c *call) describe() {
+	row := c.command
+	args := row.args
+	if row.define == nil || strings.Contains(args, " ") {
+		args = "..."
 	}
-	return text.String()
+	c.cobra.Annotations = map[string]string{"brief": c.cobra.CommandPath() + " " + args}
+	flags := config.FlagHelp("Flags", c.flags) + config.FlagHelp("Connection flags", c.connection)
+	c.cobra.Long = row.help + flags + row.exits
+	c.cobra.SetHelpTemplate(helpTemplate)
 }
 
 const helpHelp = `Examples:
@@ -57,97 +51,57 @@ const helpHelp = `Examples:
   rlserver help clients import
 `
 
+// showHelp replaces cobra's help command, which quotes an unknown name and then exits with 0.
 func showHelp(_ context.Context, c *call) error {
-	if len(c.words) == 0 {
-		fmt.Fprint(c.Stdout, Overview(), "\nrlserver help COMMAND explains a command and its flags.\n",
+	cmd, rest, err := c.cobra.Root().Find(c.words)
+	switch {
+	case err != nil:
+		return err
+	case len(c.words) == 0:
+		fmt.Fprint(c.Stdout, cmd.UsageString(), "\nrlserver help COMMAND explains a command and its flags.\n",
 			"rlserver --help also lists every setting of the server.\n")
 		return nil
+	case len(rest) > 0 && cmd.HasSubCommands():
+		return fmt.Errorf("no command has this name; %s --help lists them%s", cmd.CommandPath(), suggestion(cmd, rest[0]))
 	}
-	cmd, rest := findCommand("", c.words)
-	if cmd == nil {
-		return fmt.Errorf("no command has this name; rlserver help lists them%s", suggestion(c.words[0], wordsIn("")))
-	}
-	if cmd.define == nil && len(rest) > 0 {
-		return newCall(cmd, rest, c.Process).missingMember()
-	}
-	cmd.printHelp(c.Stdout)
-	return nil
+	return cmd.Help()
 }
 
-func (cmd *command) usage() string {
-	flags := " "
-	if cmd.settings || len(cmd.allFlags()) > 0 {
-		flags = " [flags] "
+// commandOrFlags checks the arguments of rlserver itself. It quotes no word, which may be part of a secret.
+func commandOrFlags(c *call) error {
+	if beginsWithWord := len(c.words) > 0 && len(c.words) == len(c.args); !beginsWithWord {
+		return onlyFlags(c)
 	}
-	return strings.TrimSpace("rlserver " + cmd.name + flags + cmd.args)
-}
-
-// allFlags returns the command's flags, without the server's.
-func (cmd *command) allFlags() (flags []*flag.Flag) {
-	if cmd.define != nil {
-		c := newCall(cmd, nil, Process{})
-		c.defineFlags()
-		c.flags.VisitAll(func(f *flag.Flag) { flags = append(flags, f) })
-	}
-	return flags
-}
-
-func (cmd *command) printHelp(w io.Writer) {
-	fmt.Fprintf(w, "rlserver %s: %s\n\n", cmd.name, cmd.summary)
-	if cmd.define == nil {
-		fmt.Fprintln(w, "Usage:")
-		for _, member := range commandsIn(cmd.name + " ") {
-			fmt.Fprintf(w, "  %-38s %s\n", member.usage(), member.summary)
-		}
-		fmt.Fprint(w, "\nEach command lists its flags with --help.\n\n", cmd.help, cmd.exits)
-		return
-	}
-	fmt.Fprintf(w, "Usage: %s\n\n%s", cmd.usage(), cmd.help)
-	flags := cmd.allFlags()
-	var own, connection []*flag.Flag
-	connects := slices.ContainsFunc(flags, func(f *flag.Flag) bool { return f.Name == "url" })
-	for _, f := range flags {
-		if connects && slices.Contains(connectionFlags(), f.Name) {
-			connection = append(connection, f)
-		} else {
-			own = append(own, f)
-		}
-	}
-	config.PrintFlags(w, "Flags", own)
-	config.PrintFlags(w, "Connection flags", connection)
-	fmt.Fprint(w, cmd.exits)
-}
-
-// UnknownCommand returns the error for a first word that is no command. It does not quote the word, which may be
-// part of a secret.
-func UnknownCommand(word string) error {
-	names := wordsIn("")
 	return fmt.Errorf("unexpected argument: the first word after rlserver must be a flag, %s%s\n"+
-		"rlserver help lists the commands, and rlserver --help the settings too", oneOf(names), suggestion(word, names))
+		"rlserver help lists the commands, and rlserver --help the settings too",
+		members(c.cobra), suggestion(c.cobra, c.words[0]))
 }
 
-// wordsIn returns the last word of each of commandsIn(prefix).
-func wordsIn(prefix string) (words []string) {
-	for _, cmd := range commandsIn(prefix) {
-		words = append(words, strings.TrimPrefix(cmd.name, prefix))
+// missingMember returns the error for the name of a group that none of its commands follows.
+func missingMember(c *call) error {
+	c.words = c.words[:min(len(c.words), 1)]
+	return fmt.Errorf("%w%s", c.wrongArguments(members(c.cobra)), suggestion(c.cobra, strings.Join(c.words, "")))
+}
+
+// members lists the commands of a group, as in "a, b or c".
+func members(group *cobra.Command) string {
+	var names []string
+	for _, member := range group.Commands() {
+		if !member.Hidden {
+			names = append(names, member.Name())
+		}
 	}
-	return words
+	return oneOf(names)
 }
 
-// suggestion returns a line that names the command which word misspells, or "".
-func suggestion(word string, names []string) string {
-	if near := input.Nearest(word, names...); near != "" {
-		return "\nDid you mean " + near + "?"
+// suggestion returns a line that names the commands of a group which word may misspell, or "".
+func suggestion(group *cobra.Command, word string) string {
+	near := group.SuggestionsFor(word)
+	if word == "" || len(near) == 0 {
+		return ""
 	}
-	return ""
+	return "\nDid you mean " + strings.Join(near, " or ") + "?"
 }
-
-// IsHelpFlag reports whether word is --help in any spelling.
-func IsHelpFlag(word string) bool {
-	return slices.Contains([]string{"-h", "--h", "-help", "--help"}, word)
-}
-
-func asksForHelp(word string) bool { return word == "help" || IsHelpFlag(word) }
 
 const readExits = `
 Exit codes:

@@ -67,7 +67,7 @@ func TestInitWritesValidSettings(t *testing.T) {
 			}
 			folder := filepath.Join(dir, filepath.Dir(name))
 			text = strings.NewReplacer("/etc/rlserver/proxy", folder, "/etc/rlserver", folder, "/var/lib", folder).Replace(text)
-			settings, err := config.Parse([]string{"--config", servertest.WriteFile(t, "conf", text)}, noVariables, io.Discard)
+			settings, err := config.Parse([]string{"--config", servertest.WriteFile(t, "conf", text)}, noVariables)
 			if err != nil {
 				t.Fatalf("%s: %s: %v", args, name, err)
 			}

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -28,9 +27,6 @@ Examples:
 `
 
 func inspect(_ context.Context, c *call) (err error) {
-	if asksForHelp(c.words[0]) {
-		return flag.ErrHelp
-	}
 	file, err := os.Open(c.words[0])
 	if err != nil {
 		return err

@@ -16,7 +16,7 @@ func TestInspectBackup(t *testing.T) {
 	run := func(content string) outcome {
 		var stdout, stderr strings.Builder
 		args := []string{"inspect", servertest.WriteFile(t, "limits", content)}
-		code, _ := Run(t.Context(), args, Process{Stdout: &stdout, Stderr: &stderr})
+		code := Run(t.Context(), args, Process{Stdout: &stdout, Stderr: &stderr})
 		return outcome{code, stdout.String(), stderr.String()}
 	}
 	sound := string(raw)

@@ -103,7 +103,7 @@ func TestPolicyCommandLine(t *testing.T) {
 		"apply --password-file no-such-file -":  "no-such-file",
 		"export --format toml":                  "--format must be yaml or json",
 		"export limits.yaml":                    `unexpected argument "limits.yaml"`,
-		"export --url http://u:secret@host --x": "flag provided but not defined",
+		"export --url http://u:secret@host --x": "unknown flag: --x",
 	} {
 		got := runPolicyWords(t, nil, "", strings.Fields(words)...)
 		if got.code != 1 || got.stdout != "" || !strings.Contains(got.stderr, want) {
@@ -120,8 +120,8 @@ const policiesUsage = `rlserver policies: list the policies; check, apply or exp
 
 Usage:
   rlserver policies list [flags]         show what each policy has decided
-  rlserver policies check [flags] FILE   validate the file without a server
-  rlserver policies apply [flags] FILE   replace the server's policies
+  rlserver policies check FILE [flags]   validate the file without a server
+  rlserver policies apply FILE [flags]   replace the server's policies
   rlserver policies export [flags]       print the server's policies
 
 Each command lists its flags with --help.
@@ -136,7 +136,7 @@ Example:
 
 func TestPolicyHelp(t *testing.T) {
 	for words, want := range map[string]string{
-		"--help":        "rlserver policies apply [flags] FILE",
+		"--help":        "rlserver policies apply FILE [flags]",
 		"apply --help":  "does not name are DELETED, unless --keep",
 		"apply -h":      "-dry-run",
 		"export --help": "-password-file file",
@@ -145,7 +145,7 @@ func TestPolicyHelp(t *testing.T) {
 		runPolicyWords(t, nil, "", strings.Fields(words)...).expect(t, 0, "Exit codes:\n  0  done\n", "")
 	}
 	var stdout, stderr strings.Builder
-	if code, _ := Run(t.Context(), []string{"policies", "--help"}, Process{Stdout: &stdout, Stderr: &stderr}); code != 0 || stdout.String() != policiesUsage {
+	if code := Run(t.Context(), []string{"policies", "--help"}, Process{Stdout: &stdout, Stderr: &stderr}); code != 0 || stdout.String() != policiesUsage {
 		t.Errorf("the program: exit %d, %s%s", code, &stdout, &stderr)
 	}
 }

@@ -184,7 +184,7 @@ func runIn(ctx context.Context, p Process, name string, words ...string) outcome
 	if p.LookupEnv == nil {
 		p.LookupEnv = func(string) (string, bool) { return "", false }
 	}
-	code, _ := Run(ctx, append([]string{name}, words...), p)
+	code := Run(ctx, append([]string{name}, words...), p)
 	return outcome{code, stdout.String(), stderr.String()}
 }
 

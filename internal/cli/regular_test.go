@@ -3,8 +3,6 @@ package cli
 import (
 	"crypto/tls"
 	"encoding/json"
-	"flag"
-	"slices"
 	"strings"
 	"testing"
 
@@ -12,12 +10,9 @@ import (
 )
 
 func TestEveryFormatFlagHasJSON(t *testing.T) {
-	for _, cmd := range commands() {
-		has := func(name string) bool {
-			return slices.ContainsFunc(cmd.allFlags(), func(f *flag.Flag) bool { return f.Name == name })
-		}
-		if has("format") && !has("json") {
-			t.Errorf("%s has --format, but no --json", cmd.name)
+	for _, c := range newTree(nil, Process{isTerminal: isTerminal}).calls {
+		if c.flags.Lookup("format") != nil && c.flags.Lookup("json") == nil {
+			t.Errorf("%s has --format, but no --json", c.command.name)
 		}
 	}
 	o := newOperator(t)

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -84,7 +83,7 @@ func runAt(t *testing.T, server string, words ...string) outcome {
 	var stdout, stderr strings.Builder
 	noEnv := func(string) (string, bool) { return "", false }
 	p := Process{LookupEnv: noEnv, Stdin: strings.NewReader("192.0.2.200\n"), Stdout: &stdout, Stderr: &stderr}
-	code, _ := Run(t.Context(), append(words, "--url", server, "--timeout", "1m"), p)
+	code := Run(t.Context(), append(words, "--url", server, "--timeout", "1m"), p)
 	return outcome{code, stdout.String(), stderr.String()}
 }
 
@@ -297,12 +296,12 @@ func FuzzArgumentsFor(f *testing.F) {
 		if client == bucket || (policy == "") != (bucket == "") {
 			return
 		}
-		c := call{flags: flag.NewFlagSet("", flag.ContinueOnError)}
+		flags := config.NewFlagSet()
 		var who subjectFlags
-		who.register(c.flags)
+		who.register(flags)
 		text := argumentsFor(want.Query().Encode())
-		err := c.parseFlags(splitQuoted(text))
-		if got, ok := who.subject(c.words); got != want || !ok || err != nil {
+		err := flags.Parse(splitQuoted(text))
+		if got, ok := who.subject(flags.Args()); got != want || !ok || err != nil {
 			t.Errorf("%+v is printed as %s, and read as %+v, %v", want, text, got, err)
 		}
 	})

@@ -85,7 +85,7 @@ func (c *replayCommand) checkFlags() error {
 	o := &c.options
 	o.ExactPaths = c.pathMode == "exact"
 	o.Candidates = c.html != ""
-	if len(c.words) == 0 && !isTerminal(c.Stdin) {
+	if len(c.words) == 0 && !c.isTerminal(c.Stdin) {
 		c.words = []string{"-"}
 	}
 	inputs := append([]string{c.policies, c.clients}, c.words...)
@@ -172,7 +172,7 @@ func (c *replayCommand) replay(ctx context.Context) (*replay.Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	line := newProgress(c.Stderr)
+	line := c.newProgress()
 	defer line.clear()
 	c.options.Progress = func(requests int64, reached time.Time) {
 		line.printf("replayed %d requests, up to %s UTC", requests, reached.Format(time.DateTime))

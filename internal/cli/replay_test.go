@@ -3,11 +3,9 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
-	"io/fs"
 	"os"
 	"strings"
 	"testing"
-	"testing/fstest"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
@@ -38,7 +36,7 @@ func replayWith(t *testing.T, args, stdin string) (stdout, stderr string, code i
 	t.Helper()
 	var out, errs strings.Builder
 	p := Process{Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs}
-	code, _ = Run(t.Context(), strings.Fields("replay "+args), p)
+	code = Run(t.Context(), strings.Fields("replay "+args), p)
 	return out.String(), errs.String(), code
 }
 
@@ -126,16 +124,12 @@ func TestReplayKeepsTextAndSecrets(t *testing.T) {
 	}
 }
 
-type replayTerminal struct{ strings.Builder }
-
-func (*replayTerminal) Stat() (fs.FileInfo, error) {
-	return fstest.MapFS{"tty": {Mode: fs.ModeCharDevice}}.Stat("tty")
-}
-
 func TestReplayProgress(t *testing.T) {
-	var out replayTerminal
+	var out strings.Builder
 	log := strings.NewReader(strings.Repeat("192.0.2.1 - - [1769850000.5] \"GET /\"\n", 1<<16))
-	Run(t.Context(), []string{"replay"}, Process{Stdin: log, Stdout: &out, Stderr: &out})
+	Run(t.Context(), []string{"replay"}, Process{
+		Stdin: log, Stdout: &out, Stderr: &out, isTerminal: func(stream any) bool { return stream == &out },
+	})
 	if want := "replayed 65536 requests, up to 2026-01-31 09:00:00 UTC\r\x1b[Kperiod"; !strings.Contains(out.String(), want) {
 		t.Errorf("got %q, want %q", &out, want)
 	}

@@ -57,7 +57,7 @@ type restoreRun struct {
 }
 
 func restore(c *call) action {
-	x := restoreRun{call: c, progress: newProgress(c.Stderr)}
+	x := restoreRun{call: c, progress: c.newProgress()}
 	c.flags.Func("only", "restore only these `kinds`, separated by commas: "+oneOf(kindNames()), x.addKinds)
 	var fromDirs bool
 	c.boolFlag(&fromDirs, "buckets", "in place of FILE, restore only buckets from copies of the nodes' buckets/")

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net/netip"
@@ -10,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/spf13/pflag"
 
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/input"
@@ -27,7 +28,7 @@ type subjectFlags struct {
 }
 
 // register adds the flags that name one subject.
-func (s *subjectFlags) register(fs *flag.FlagSet) {
+func (s *subjectFlags) register(fs *pflag.FlagSet) {
 	fs.StringVar(&s.Client, "client", "", "in place of WHO: a client's `name`, even if it looks like a range")
 	fs.StringVar(&s.Range, "range", "", "in place of WHO: an address or a CIDR `range`")
 	fs.StringVar(&s.query, "query", "", "in place of WHO: the `query` of a link on the status page, which can "+
@@ -37,7 +38,7 @@ func (s *subjectFlags) register(fs *flag.FlagSet) {
 }
 
 // registerRequest adds the flags that describe a client's request.
-func (s *subjectFlags) registerRequest(fs *flag.FlagSet) {
+func (s *subjectFlags) registerRequest(fs *pflag.FlagSet) {
 	fs.Func("api-key-file", "in place of WHO: a `file` with a client's API key, or - for standard input", s.once(&s.keyFile))
 	fs.Func("tier", "the `tier` of the client's request", s.once(&s.Tier))
 	fs.Func("endpoint", "the `endpoint` of the client's request, such as 'POST /login'", s.once(&s.Endpoint))

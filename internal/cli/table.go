@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/rlserver/rlserver/internal/config"
 )
 
 // command is a subcommand, or a group of the subcommands whose names begin with its name.
 type command struct {
 	name    string
 	args    string // the arguments other than flags, for the help
+	topic   string // the heading in the overview; a member of a group has none
 	summary string
 	help    string // what follows the line of usage
 	exits   string // the exit codes, for the help
@@ -25,18 +28,27 @@ type command struct {
 	ifUnknown string // the advice after an unknown outcome; by default, to check with explain
 
 	choices []string // the arguments that the Tab key offers; by default, files
-	inCobra bool     // cobra adds a command of this name, and completes its arguments
 
 	json        bool // it has --json, for call.show
 	asks        bool // it has --yes, for call.confirm
 	exact       bool // it has --incomplete, because it cannot be exact while slots have no copy
 	reassures   bool // an error with exit code 1 ends with "Nothing was changed"
-	settings    bool // it also takes the server's flags
-	rawArgs     bool // it parses all arguments itself, and returns flag.ErrHelp to have its help printed
+	settings    bool // it also takes the server's flags, for call.settings
 	plainErrors bool // its errors begin with "rlserver:", without its name
 }
 
 type action func(context.Context) error
+
+// The topics of the overview.
+const (
+	setupTopic     = "Set up"
+	limitsTopic    = "Write limits"
+	customersTopic = "Serve customers"
+	watchTopic     = "Watch"
+	interveneTopic = "Intervene"
+	maintainTopic  = "Maintain"
+	programTopic   = "This program"
+)
 
 const (
 	applyRights   = "apply needs the ACL category @admin, export needs @read"
@@ -50,72 +62,25 @@ const (
 		"again, which is safe"
 )
 
-// commands returns all subcommands. The help lists the members of a group in this order.
+// commands returns the server and all subcommands. The help lists them in this order.
 func commands() []*command { //nolint:funlen // a table
 	return []*command{{
-		name: "check", summary: "validate the server's settings and files, then exit",
-		help: checkSettingsHelp, exits: readExits, define: withoutFlags(checkSettings),
-		settings: true, rawArgs: true, plainErrors: true,
+		summary: "a rate limiter that speaks the Redis protocol",
+		define:  withSettings(serve), check: commandOrFlags, settings: true, plainErrors: true,
 	}, {
-		name: "init", args: "--out DIR HOST...", summary: "write the files of a production cluster",
+		name: "init", args: "--out DIR HOST...", topic: setupTopic, summary: "write the files of a production cluster",
 		help: initHelp, exits: readExits, define: initCluster,
 	}, {
-		name: "health", summary: "exit with 0 if the running server is healthy",
-		help: healthHelp, define: health, settings: true, rawArgs: true, plainErrors: true,
+		name: "check", topic: setupTopic, summary: "validate the server's settings and files, then exit",
+		help: checkSettingsHelp, exits: readExits, define: withSettings(checkSettings), check: onlyFlags,
+		settings: true, plainErrors: true,
 	}, {
-		name: "status", summary: "show whether the cluster is healthy, and what to do",
-		help: statusHelp, exits: statusExits, define: status, check: want(0, "only flags, such as --url"),
-		rights: "status needs the ACL category @read", json: true,
-	}, {
-		name: "verify", args: "URL", summary: "prove from outside that your site is limited",
+		name: "verify", args: "URL", topic: setupTopic, summary: "prove from outside that your site is limited",
 		help: verifyHelp, exits: verifyExits, define: verify, check: want(1, "one URL of your own site"),
 		rights: "verify needs the ACL category @admin", ifUnknown: "A temporary policy may remain until it expires",
 	}, {
-		name: "top", summary: "list who is denied most, or who asks most",
-		help: topHelp, exits: readExits, define: top, check: want(0, "only flags, such as --count"),
-		rights: "top needs the ACL category @read", json: true,
-	}, {
-		name: "explain", args: "WHO", summary: "show what limits or blocks a client, address or key",
-		help: explainHelp, exits: readExits, define: explain,
-		rights: "explain needs the ACL category @read", json: true,
-	}, {
-		name: "block", args: "WHO", summary: "deny a client, an address, a range or a blocklist",
-		help: blockHelp, exits: writeExits, define: block,
-		rights: "block needs the ACL category @admin", json: true,
-	}, {
-		name: "unblock", args: "WHO", summary: "remove a block, and name whatever still blocks",
-		help: unblockHelp, exits: writeExits, define: unblock,
-		rights: "unblock needs the ACL category @admin", json: true,
-	}, {
-		name: "exempt", args: "--from FILE", summary: "lift the limits for the addresses of an allow list",
-		help: exemptHelp, exits: writeExits, define: exempt,
-		rights: "exempt needs the ACL category @admin", json: true,
-	}, {
-		name: "unexempt", args: "--list NAME", summary: "remove an allow list",
-		help: unexemptHelp, exits: writeExits, define: unexempt,
-		rights: "unexempt needs the ACL category @admin", json: true,
-	}, {
-		name: "reset", args: "WHO", summary: "refill someone's buckets, and end their penalties",
-		help: resetHelp, exits: writeExits, define: reset,
-		rights: "reset needs the ACL category @admin", json: true,
-	}, {
-		name: "grant", args: "--policy NAME CLIENT UNITS", summary: "raise a client's limit until its window ends",
-		help: grantHelp, exits: writeExits, define: grant,
-		rights: "grant needs the ACL category @clients or @admin", json: true,
-	}, {
-		name: "history", args: "[NAME]", summary: "list who changed what, with old and new values",
-		help: historyHelp, exits: writeExits, define: listHistory,
-		rights:    "history needs the ACL category @read or @clients, history forget needs @admin and the key pattern ~*",
-		ifUnknown: "The request was sent and may have taken effect. Send it again, which is safe",
-		json:      true, asks: true,
-	}, {
-		name: "undo", args: "ID", summary: "reverse a change, and keep the counts",
-		help: undoHelp, exits: writeExits, define: undo, check: want(1, "one ID from rlserver history"),
-		rights:    "undo needs the rights to see the change and to make its reverse",
-		ifUnknown: "The undo was sent and may have taken effect. Check with rlserver history",
-		json:      true, asks: true, reassures: true, exact: true,
-	}, {
-		name: "policies", summary: "list the policies; check, apply or export a file", help: policiesHelp, exits: writeExits,
+		name: "policies", topic: limitsTopic, summary: "list the policies; check, apply or export a file",
+		help: policiesHelp, exits: writeExits,
 	}, {
 		name: "policies list", summary: "show what each policy has decided",
 		help: policiesListHelp, exits: readExits, define: listPolicies, check: want(0, "only flags, such as --count"),
@@ -131,10 +96,24 @@ func commands() []*command { //nolint:funlen // a table
 		name: "policies export", summary: "print the server's policies",
 		help: exportHelp, exits: readExits, define: exportPolicies, check: noOutputFile, rights: applyRights,
 	}, {
-		name: "replay", args: "LOG...", summary: "show from access logs whom limits would deny",
+		name: "envoy", topic: limitsTopic, summary: "check, apply or export envoyproxy/ratelimit files",
+		help: envoyHelp, exits: writeExits,
+	}, {
+		name: "envoy check", args: "PATH...", summary: "validate files without a server",
+		help: envoyCheckHelp, exits: readExits, define: checkDomains, check: somePaths,
+	}, {
+		name: "envoy apply", args: "PATH...", summary: "replace the server's domains",
+		help: envoyApplyHelp, exits: writeExits, define: applyDomains, check: somePaths,
+		rights: applyRights, ifUnknown: "The domains" + applyAgain, reassures: true,
+	}, {
+		name: "envoy export", summary: "print the server's domains", help: envoyExportHelp, exits: readExits,
+		define: withoutFlags(exportDomains), check: noOutputFile, rights: applyRights,
+	}, {
+		name: "replay", args: "LOG...", topic: limitsTopic, summary: "show from access logs whom limits would deny",
 		help: replayHelp, exits: readExits, define: replayLogs,
 	}, {
-		name: "clients", summary: "manage client records, with plans and API keys", help: clientsHelp, exits: writeExits,
+		name: "clients", topic: customersTopic, summary: "manage client records, with plans and API keys",
+		help: clientsHelp, exits: writeExits,
 	}, {
 		name: "clients list", summary: "list the records",
 		help: clientsListHelp, exits: readExits, define: listClients, check: want(0, "only flags, such as --count"),
@@ -159,19 +138,64 @@ func commands() []*command { //nolint:funlen // a table
 		name: "clients export", summary: "print the server's records",
 		help: clientsExportHelp, exits: readExits, define: exportClients, check: noOutputFile, rights: clientsRights,
 	}, {
-		name: "envoy", summary: "check, apply or export envoyproxy/ratelimit files", help: envoyHelp, exits: writeExits,
+		name: "usage", args: "NAME", topic: customersTopic, summary: "list how much each client has used of a limit",
+		help: usageHelp, exits: readExits, define: listUsage, check: want(1, "the name of one policy or shared bucket"),
+		rights: "usage needs the ACL category @read", exact: true,
 	}, {
-		name: "envoy check", args: "PATH...", summary: "validate files without a server",
-		help: envoyCheckHelp, exits: readExits, define: checkDomains, check: somePaths,
+		name: "grant", args: "--policy NAME CLIENT UNITS", topic: customersTopic,
+		summary: "raise a client's limit until its window ends",
+		help:    grantHelp, exits: writeExits, define: grant,
+		rights: "grant needs the ACL category @clients or @admin", json: true,
 	}, {
-		name: "envoy apply", args: "PATH...", summary: "replace the server's domains",
-		help: envoyApplyHelp, exits: writeExits, define: applyDomains, check: somePaths,
-		rights: applyRights, ifUnknown: "The domains" + applyAgain, reassures: true,
+		name: "status", topic: watchTopic, summary: "show whether the cluster is healthy, and what to do",
+		help: statusHelp, exits: statusExits, define: status, check: want(0, "only flags, such as --url"),
+		rights: "status needs the ACL category @read", json: true,
 	}, {
-		name: "envoy export", summary: "print the server's domains", help: envoyExportHelp, exits: readExits,
-		define: withoutFlags(exportDomains), check: noOutputFile, rights: applyRights,
+		name: "health", topic: watchTopic, summary: "exit with 0 if the running server is healthy",
+		help: healthHelp, define: health, check: onlyFlags, settings: true, plainErrors: true,
 	}, {
-		name: "cluster", summary: "drain or remove a node, watch slots move, recover",
+		name: "top", topic: watchTopic, summary: "list who is denied most, or who asks most",
+		help: topHelp, exits: readExits, define: top, check: want(0, "only flags, such as --count"),
+		rights: "top needs the ACL category @read", json: true,
+	}, {
+		name: "explain", args: "WHO", topic: watchTopic, summary: "show what limits or blocks a client, address or key",
+		help: explainHelp, exits: readExits, define: explain,
+		rights: "explain needs the ACL category @read", json: true,
+	}, {
+		name: "history", args: "[NAME]", topic: watchTopic, summary: "list who changed what, with old and new values",
+		help: historyHelp, exits: writeExits, define: listHistory,
+		rights:    "history needs the ACL category @read or @clients, history forget needs @admin and the key pattern ~*",
+		ifUnknown: "The request was sent and may have taken effect. Send it again, which is safe",
+		json:      true, asks: true,
+	}, {
+		name: "block", args: "WHO", topic: interveneTopic, summary: "deny a client, an address, a range or a blocklist",
+		help: blockHelp, exits: writeExits, define: block,
+		rights: "block needs the ACL category @admin", json: true,
+	}, {
+		name: "unblock", args: "WHO", topic: interveneTopic, summary: "remove a block, and name whatever still blocks",
+		help: unblockHelp, exits: writeExits, define: unblock,
+		rights: "unblock needs the ACL category @admin", json: true,
+	}, {
+		name: "exempt", args: "--from FILE", topic: interveneTopic,
+		summary: "lift the limits for the addresses of an allow list",
+		help:    exemptHelp, exits: writeExits, define: exempt,
+		rights: "exempt needs the ACL category @admin", json: true,
+	}, {
+		name: "unexempt", args: "--list NAME", topic: interveneTopic, summary: "remove an allow list",
+		help: unexemptHelp, exits: writeExits, define: unexempt,
+		rights: "unexempt needs the ACL category @admin", json: true,
+	}, {
+		name: "reset", args: "WHO", topic: interveneTopic, summary: "refill someone's buckets, and end their penalties",
+		help: resetHelp, exits: writeExits, define: reset,
+		rights: "reset needs the ACL category @admin", json: true,
+	}, {
+		name: "undo", args: "ID", topic: interveneTopic, summary: "reverse a change, and keep the counts",
+		help: undoHelp, exits: writeExits, define: undo, check: want(1, "one ID from rlserver history"),
+		rights:    "undo needs the rights to see the change and to make its reverse",
+		ifUnknown: "The undo was sent and may have taken effect. Check with rlserver history",
+		json:      true, asks: true, reassures: true, exact: true,
+	}, {
+		name: "cluster", topic: maintainTopic, summary: "drain or remove a node, watch slots move, recover",
 		help: clusterHelp, plainErrors: true,
 	}, {
 		name: "cluster drain", args: "NODE", summary: "move all slots away from a node",
@@ -195,29 +219,26 @@ func commands() []*command { //nolint:funlen // a table
 		name: "cluster recover", summary: "repair a cluster without a majority",
 		help: recoverHelp, exits: readExits, define: recoverCluster, check: noArguments, plainErrors: true,
 	}, {
-		name: "usage", args: "NAME", summary: "list how much each client has used of a limit",
-		help: usageHelp, exits: readExits, define: listUsage, check: want(1, "the name of one policy or shared bucket"),
-		rights: "usage needs the ACL category @read", exact: true,
-	}, {
-		name: "backup", args: "FILE", summary: "save a whole cluster in one file",
+		name: "backup", args: "FILE", topic: maintainTopic, summary: "save a whole cluster in one file",
 		help: backupHelp, exits: readExits, define: makeBackup, rights: backupRights, exact: true,
 	}, {
-		name: "restore", args: "FILE", summary: "load a backup into a running node or cluster",
+		name: "restore", args: "FILE", topic: maintainTopic, summary: "load a backup into a running node or cluster",
 		help: restoreHelp, exits: restoreExits, define: restore,
 		rights: backupRights, ifUnknown: stoppedHalfway, reassures: true, exact: true,
 	}, {
-		name: "inspect", args: "FILE", summary: "print a backup, snapshot or journal as text",
+		name: "inspect", args: "FILE", topic: maintainTopic, summary: "print a backup, snapshot or journal as text",
 		help: inspectHelp, define: withoutFlags(inspect), check: want(1, "the name of one file"),
-		rawArgs: true, plainErrors: true,
+		plainErrors: true,
 	}, {
-		name: "help", args: "[COMMAND]", summary: "list the commands, or explain one",
-		help: helpHelp, define: withoutFlags(showHelp), plainErrors: true, inCobra: true,
-	}, {
-		name: "version", summary: "print the version",
+		name: "version", topic: programTopic, summary: "print the version",
 		help: versionHelp, define: withoutFlags(printVersion), check: noArguments,
 	}, {
-		name: "completion", args: "SHELL", summary: "print the completion script for " + oneOf(shellNames()),
-		help: completionHelp, define: withoutFlags(printCompletion), choices: shellNames(),
+		name: "completion", args: "SHELL", topic: programTopic,
+		summary: "print the completion script for " + oneOf(shellNames()),
+		help:    completionHelp, define: withoutFlags(printCompletion), choices: shellNames(),
+	}, {
+		name: "help", args: "[COMMAND]", topic: programTopic, summary: "list the commands, or explain one",
+		help: helpHelp, define: withoutFlags(showHelp), plainErrors: true,
 	}}
 }
 
@@ -236,6 +257,8 @@ func want(n int, what string) func(*call) error {
 		return nil
 	}
 }
+
+func onlyFlags(c *call) error { return config.StrayWord(c.flags, c.args) }
 
 func oneInput(c *call) error {
 	if len(c.words) != 1 {

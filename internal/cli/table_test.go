@@ -1,15 +1,18 @@
 package cli
 
 import (
-	"flag"
 	"strings"
 	"testing"
+
+	"github.com/spf13/pflag"
+
+	"github.com/rlserver/rlserver/internal/config"
 )
 
-// Every row has a help with an example within 80 columns, is listed in the overview and the man page, and refuses an
-// unknown flag.
+// Every row has a help with an example within 80 columns, is listed in the overview, and refuses an unknown flag.
 func TestEveryCommand(t *testing.T) {
-	for _, cmd := range commands() {
+	overview := runIn(t.Context(), Process{}, "help").stdout
+	for _, cmd := range commands()[1:] { // the first is the server
 		words := strings.Fields(cmd.name)
 		run := func(args ...string) outcome { return runIn(t.Context(), Process{}, words[0], args...) }
 		help := run(append(words[1:], "--help")...)
@@ -19,14 +22,11 @@ func TestEveryCommand(t *testing.T) {
 				t.Errorf("%s --help: line has %d columns: %s", cmd.name, len(line), line)
 			}
 		}
-		if !strings.Contains(Overview(), "\n  rlserver "+words[0]+" ") || !strings.Contains(run("-h").stdout, cmd.summary) {
+		if !strings.Contains(overview, "\n  rlserver "+words[0]+" ") || !strings.Contains(run("-h").stdout, cmd.summary) {
 			t.Errorf("%s is not listed", cmd.name)
 		}
 		if got := runIn(t.Context(), Process{}, "help", words...); got != help {
 			t.Errorf("help %s differs from --help: %+v", cmd.name, got)
-		}
-		if !strings.Contains(ManPage("1.2.3"), "\n.SS rlserver "+cmd.name+"\n") {
-			t.Errorf("the man page lacks %s", cmd.name)
 		}
 		if got := run(append(words[1:], "--nonsense")...); got.code != 1 || !strings.Contains(got.stderr, "-nonsense") {
 			t.Errorf("%s --nonsense: %+v", cmd.name, got)
@@ -39,11 +39,12 @@ func TestOverviewFitsOnAScreen(t *testing.T) {
 	if lines := strings.Count(got.stdout, "\n"); got.code != 0 || lines > 60 {
 		t.Errorf("exit code %d, and %d lines", got.code, lines)
 	}
-	if listed := strings.Count(got.stdout, "\n  rlserver ") - 2; listed != len(wordsIn("")) { // two lines of usage
-		t.Errorf("%d of %d commands are listed", listed, len(wordsIn("")))
+	all := newTree(nil, Process{isTerminal: isTerminal}).root.Commands()
+	if listed := strings.Count(got.stdout, "\n  rlserver ") - 2; listed != len(all) { // two lines of usage
+		t.Errorf("%d of %d commands are listed", listed, len(all))
 	}
 	runIn(t.Context(), Process{}, "help", "blcok").has(t, 1, "Did you mean block?")
-	runIn(t.Context(), Process{}, "help", "clients", "lsit").has(t, 1, "Did you mean list?")
+	runIn(t.Context(), Process{}, "help", "clients", "lsit").has(t, 1, "Did you mean list or set?")
 }
 
 func TestConnectionFlagsStandApart(t *testing.T) {
@@ -52,9 +53,9 @@ func TestConnectionFlagsStandApart(t *testing.T) {
 		t.Errorf("--count is not among the command's own flags:\n%s", own)
 	}
 	var r adminClient
-	fs := flag.NewFlagSet("", flag.ContinueOnError)
+	fs := config.NewFlagSet()
 	r.flags(fs)
-	fs.VisitAll(func(f *flag.Flag) {
+	fs.VisitAll(func(f *pflag.Flag) {
 		if !strings.Contains("\n"+connection, "\n  --"+f.Name+" ") {
 			t.Errorf("--%s is not among the connection flags", f.Name)
 		}

@@ -10,7 +10,7 @@ import (
 func TestUndoAsksOnATerminal(t *testing.T) {
 	o := newOperator(t, "closed LIMIT 0")
 	for _, answer := range []string{"n\n", "y\n"} {
-		terminal := Process{Stdin: strings.NewReader(answer), Interactive: true}
+		terminal := Process{Stdin: strings.NewReader(answer), isTerminal: onTerminal}
 		got, agreed := runIn(t.Context(), terminal, "undo", "1", "--json", "--url", o.url), answer == "y\n"
 		asked := strings.Contains(got.stderr, "- policy closed  LIMIT 0\nUndo it?")
 		if !asked || (got.code == 0) != agreed || json.Valid([]byte(got.stdout)) != agreed {
@@ -31,7 +31,7 @@ func (a slowAnswer) Read(p []byte) (int, error) {
 func TestUndoMakesOnlyThePlanThatWasConfirmed(t *testing.T) {
 	o := newOperator(t, "closed LIMIT 0")
 	answer := slowAnswer{func() { o.do("RL.POLICY.SET", "closed", "LIMIT", "0", "CLIENT", "acme") }}
-	runIn(t.Context(), Process{Stdin: answer, Interactive: true}, "undo", "1", "--force", "--url", o.url).
+	runIn(t.Context(), Process{Stdin: answer, isTerminal: onTerminal}, "undo", "1", "--force", "--url", o.url).
 		has(t, 1, "no longer the one that was shown")
 	o.expectDecision(false, "RL.CHECK", "acme")
 }
@@ -39,7 +39,7 @@ func TestUndoMakesOnlyThePlanThatWasConfirmed(t *testing.T) {
 func TestForgetAsksOnATerminal(t *testing.T) {
 	o := newOperator(t, "closed LIMIT 0")
 	for _, answer := range []string{"n\n", "y\n"} {
-		terminal := Process{Stdin: strings.NewReader(answer), Interactive: true}
+		terminal := Process{Stdin: strings.NewReader(answer), isTerminal: onTerminal}
 		got, agreed := runIn(t.Context(), terminal, "history", "forget", "1", "--url", o.url), answer == "y\n"
 		asked := strings.Contains(got.stderr, "+ policy closed  LIMIT 0\nRemove the values of change 1")
 		left := runIn(t.Context(), Process{}, "history", "--url", o.url).stdout

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"flag"
 	"fmt"
 	"net"
 	"net/http"
@@ -15,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spf13/pflag"
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/rlserver/rlserver/internal/base/address"
@@ -36,7 +36,7 @@ type siteOptions struct {
 	headers     []string
 }
 
-func (o *siteOptions) register(fs *flag.FlagSet) {
+func (o *siteOptions) register(fs *pflag.FlagSet) {
 	fs.StringVar(&o.address, "address", "", "the IP `address` from which the site sees this machine come, if a router translates its own")
 	fs.StringVar(&o.ca, "site-ca", "", "PEM `file` with the CAs that verify the site's certificate (default: the system's CAs)")
 	fs.Func("header", "a `header` for the site, such as 'Host: api.example.com' or a login; may be repeated", func(text string) error {

@@ -3,13 +3,14 @@ package config
 import (
 	"crypto/tls"
 	"errors"
-	"flag"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/spf13/pflag"
 
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/base/system"
@@ -76,7 +77,7 @@ type Config struct {
 
 	PrintVersion bool
 
-	flagSet     *flag.FlagSet               // the flags that write to these fields
+	flagSet     *pflag.FlagSet              // the flags that write to these fields
 	secretFlags []string                    // password flags that appear on the command line
 	lines       map[string]configLine       // the settings taken from the --config file or the environment
 	userList    userList                    // the users read at startup; reloads do not change it
@@ -85,18 +86,34 @@ type Config struct {
 	embedded    bool                        // runs inside another program, so needs no client listener
 }
 
-// Parse reads the settings of the rlserver command from args, the environment and
-// the --config file. lookupEnv works like os.LookupEnv. For --help, it writes the usage
-// to help and returns flag.ErrHelp. If PrintVersion is set, nothing was validated.
-func Parse(args []string, lookupEnv func(string) (string, bool), help io.Writer) (*Config, error) {
-	c := defaults()
-	err := c.read(args, lookupEnv)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		Usage(help)
+// New returns the defaults of the rlserver command. The caller parses the command line with Flags, and then
+// calls Load.
+func New() *Config {
+	c := new(Config)
+	c.flagSet = c.flags()
+	return c
+}
+
+// Flags returns the flags that write to c.
+func (c *Config) Flags() *pflag.FlagSet { return c.flagSet }
+
+// Load adds the settings of the environment and of the --config file, and validates the result. lookupEnv works
+// like os.LookupEnv. If PrintVersion is set, nothing was validated.
+func (c *Config) Load(lookupEnv func(string) (string, bool)) error {
+	if err := c.read(lookupEnv); err != nil {
+		return fmt.Errorf("%w\nrlserver --help lists the settings", err)
+	}
+	return nil
+}
+
+// Parse returns the settings that the rlserver command would have with these arguments and variables.
+func Parse(args []string, lookupEnv func(string) (string, bool)) (*Config, error) {
+	c := New()
+	if err := c.parseArgs(args); err != nil {
 		return nil, err
-	case err != nil:
-		return nil, fmt.Errorf("%w\nrlserver --help lists the settings", err)
+	}
+	if err := c.Load(lookupEnv); err != nil {
+		return nil, err
 	}
 	return c, nil
 }
@@ -105,33 +122,26 @@ func Parse(args []string, lookupEnv func(string) (string, bool), help io.Writer)
 // environment and prints nothing. Unless args set --addr, --tls-addr, --admin-addr or
 // --loops, the node has no such listener and no event loops.
 func ParseEmbedded(args []string) (*Config, error) {
-	c := defaults()
+	c := New()
 	c.embedded, c.Addr, c.AdminAddr, c.loops = true, "", "", 0
-	err := c.read(args, func(string) (string, bool) { return "", false })
-	switch {
-	case errors.Is(err, flag.ErrHelp) || c.PrintVersion:
+	err := c.parseArgs(args)
+	if slices.Contains(args, "--help") || c.PrintVersion {
 		return nil, errors.New("--help and --version are not settings of an embedded server")
-	case err != nil:
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := c.read(func(string) (string, bool) { return "", false }); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-func defaults() *Config {
-	c := new(Config)
-	c.flagSet = c.flags()
-	c.flagSet.SetOutput(io.Discard)
-	return c
-}
-
-// read fills c from args, the environment and the --config file, and validates the result.
-func (c *Config) read(args []string, lookupEnv func(string) (string, bool)) error {
-	lines, err := readSettings(c.flagSet, args, lookupEnv)
+// read is Load without its advice.
+func (c *Config) read(lookupEnv func(string) (string, bool)) error {
+	lines, err := readSettings(c.flagSet, lookupEnv)
 	c.lines, c.emptyEnv = lines, c.findEmptyEnv(lookupEnv)
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-		return err
-	case c.PrintVersion:
+	if c.PrintVersion {
 		return nil
 	}
 	for _, name := range []string{"password", "admin-password"} {
@@ -155,7 +165,7 @@ func (c *Config) read(args []string, lookupEnv func(string) (string, bool)) erro
 
 // IsSet reports whether the command line, the environment or the --config file has set the named
 // flag, even to its default value.
-func (c *Config) IsSet(name string) bool { return IsSet(c.flagSet, name) }
+func (c *Config) IsSet(name string) bool { return c.flagSet.Changed(name) }
 
 // Server returns the configuration of the server for Redis clients. It leaves the fields Handler
 // and Events for the caller to set.

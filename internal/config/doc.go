@@ -3,7 +3,8 @@
 //
 // Each setting is a flag, an environment variable (RLSERVER_ and the name in capitals)
 // and a line `name value` in the --config file. A flag overrides the environment, which
-// overrides the file. [Parse] and [ParseEmbedded] report all mistakes at once.
+// overrides the file. The first mistake in the command line's syntax ends the reading.
+// [Config.Load] and [ParseEmbedded] report all other mistakes at once.
 //
 // Three things can change while the node runs: the settings that [Config.Tune] accepts, the
 // [Users], and each [Certificate].

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"io"
 	"os"
 	"runtime"
 	"strings"
@@ -9,7 +8,7 @@ import (
 )
 
 func parseEnvironment(variables map[string]string) (*Config, error) {
-	return Parse(nil, environ(variables), io.Discard)
+	return Parse(nil, environ(variables))
 }
 
 func TestVariablesFromFiles(t *testing.T) {

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"io"
 	"strings"
 	"testing"
 
@@ -62,7 +61,7 @@ func TestErrorsNameTheSourceOfEachSetting(t *testing.T) {
 		file := servertest.WriteFile(t, "rlserver.conf", paths.Replace(test.line))
 		name, value, _ := strings.Cut(paths.Replace(test.variable), "=")
 		args := append([]string{"--config", file}, strings.Fields(paths.Replace(test.arg))...)
-		_, err := Parse(args, environ(map[string]string{name: value}), io.Discard)
+		_, err := Parse(args, environ(map[string]string{name: value}))
 		if err == nil {
 			t.Fatalf("no error, want %s", test.want)
 		}

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -59,7 +58,7 @@ func TestServiceConfig(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		c, err := Parse([]string{"--config", file}, environ(nil), io.Discard)
+		c, err := Parse([]string{"--config", file}, environ(nil))
 		if err != nil {
 			t.Errorf("%s: %v", mode, err)
 		} else if c.Cluster.Mode() != mode || !c.userList.users.Protected() {

@@ -1,13 +1,14 @@
 package config
 
 import (
-	"flag"
 	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/spf13/pflag"
 
 	"github.com/rlserver/rlserver/internal/base/input"
 )
@@ -88,12 +89,12 @@ func (s *sourceReader) readFile(name string) {
 }
 
 // inFile reports whether a flag may appear in the --config file.
-func inFile(f *flag.Flag) bool { return f.Name != "config" && f.Name != "version" }
+func inFile(f *pflag.Flag) bool { return f.Name != "config" && f.Name != "version" }
 
-func (s *sourceReader) readLine(f *flag.Flag, line configLine) error {
+func (s *sourceReader) readLine(f *pflag.Flag, line configLine) error {
 	_, secret := f.Value.(*secretValue)
 	switch {
-	case IsSet(s.fs, f.Name): // by the command line or the environment
+	case f.Changed: // by the command line or the environment
 		return nil
 	case line.written == "" && isBool(f):
 		line.value = "true"
@@ -132,13 +133,13 @@ func (s *sourceReader) unknownSetting(line configLine) error {
 
 // nearestSetting returns the flag for a misspelled name, an environment variable or
 // a name from redis.conf. It returns nil if no flag is close.
-func (s *sourceReader) nearestSetting(name string) *flag.Flag {
+func (s *sourceReader) nearestSetting(name string) *pflag.Flag {
 	fromRedis := map[string]string{"requirepass": "password", "appendfsync": "sync", "timeout": "idle-timeout"}
 	if ours, ok := fromRedis[name]; ok {
 		return s.fs.Lookup(ours)
 	}
 	var names []string
-	s.fs.VisitAll(func(f *flag.Flag) {
+	s.fs.VisitAll(func(f *pflag.Flag) {
 		if inFile(f) {
 			names = append(names, f.Name)
 		}

@@ -1,8 +1,9 @@
 package config
 
 import (
-	"flag"
 	"time"
+
+	"github.com/spf13/pflag"
 
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/limit"
@@ -13,7 +14,7 @@ import (
 
 // flags declares every setting and gives it the default of the rlserver command.
 // A new flag also needs an entry in flagTopics, followed by `make docs`.
-func (c *Config) flags() *flag.FlagSet {
+func (c *Config) flags() *pflag.FlagSet {
 	limits, sockets := resp.DefaultLimits(), server.DefaultConfig()
 	c.MaxMemory = 1 << 30
 	c.DiskReserve = snapshot.DefaultReserve
@@ -30,19 +31,19 @@ func (c *Config) flags() *flag.FlagSet {
 	c.SweepIdle = time.Minute
 	c.Sync = snapshot.SyncPolicy(time.Second)
 
-	fs := flag.NewFlagSet("rlserver", flag.ContinueOnError)
+	fs := NewFlagSet()
 	fs.StringVar(&c.Addr, "addr", "127.0.0.1:7379", "`address` of the Redis port; an empty value closes the port")
 	fs.StringVar(&c.TLSAddr, "tls-addr", "", "`address` of a second Redis port, which uses TLS")
 	fs.StringVar(&c.AdminAddr, "admin-addr", "127.0.0.1:8379",
 		"`address` of the admin port (health, metrics, status page); an empty value closes the port")
-	fs.Var((*Bool)(&c.AdminTLS), "admin-tls", "use TLS on the admin port, which then shows the certificate in --tls-cert")
+	BoolVar(fs, &c.AdminTLS, "admin-tls", "use TLS on the admin port, which then shows the certificate in --tls-cert")
 	fs.StringVar(&c.adminHost, "admin-host", "",
 		"comma-separated host `names` that the admin port accepts in a request's Host header. It always accepts "+
 			"localhost and the host in --admin-addr")
 	fs.StringVar(&c.HTTPAddr, "http-addr", "", "`address` of the HTTP port, which serves the JSON API and forward-auth")
-	fs.Var((*Bool)(&c.HTTPTLS), "http-tls", "use TLS on the HTTP port, which then shows the certificate in --tls-cert")
+	BoolVar(fs, &c.HTTPTLS, "http-tls", "use TLS on the HTTP port, which then shows the certificate in --tls-cert")
 	fs.StringVar(&c.GRPCAddr, "grpc-addr", "", "`address` of the gRPC port, to which Envoy sends checks")
-	fs.Var((*Bool)(&c.GRPCTLS), "grpc-tls", "use TLS on the gRPC port, which then shows the certificate in --tls-cert")
+	BoolVar(fs, &c.GRPCTLS, "grpc-tls", "use TLS on the gRPC port, which then shows the certificate in --tls-cert")
 	fs.StringVar(&c.NodeName, "node-name", "", "`name` of this node in replies and logs (default: the host name)")
 
 	fs.Var(&c.password, "password",
@@ -56,7 +57,7 @@ func (c *Config) flags() *flag.FlagSet {
 	fs.StringVar(&c.aclFile, "acl-file", "",
 		"`file` with users and their rights. Do not list the user default or admin there if a flag sets that "+
 			"user's password")
-	fs.Var((*Bool)(&c.AnonymousProxies), "anonymous-proxies",
+	BoolVar(fs, &c.AnonymousProxies, "anonymous-proxies",
 		"let callers without a password send checks to --http-addr and --grpc-addr. Such callers can use up "+
 			"anybody's quota, so let only your proxies reach these ports")
 
@@ -75,7 +76,7 @@ func (c *Config) flags() *flag.FlagSet {
 
 	fs.Var(&c.MaxMemory, "max-memory", "maximum `bytes` of memory for buckets. When this memory is full, the "+
 		"node evicts buckets")
-	fs.Var((*Bool)(&c.HugePages), "huge-pages",
+	BoolVar(fs, &c.HugePages, "huge-pages",
 		"use 2 MB memory pages on Linux. This can save CPU time with many buckets, but some virtual machines "+
 			"then delay occasional replies")
 	fs.Var((*Duration)(&c.SweepIdle), "sweep-idle", "`time` after which an unused bucket is deleted, if its "+
@@ -120,11 +121,11 @@ func (c *Config) flags() *flag.FlagSet {
 	fs.Var((*levelValue)(&c.LogLevel), "log-level", "minimum log `level`: debug, info, warn or error")
 
 	fs.String("config", "", "configuration `file` with one flag name and value per line")
-	fs.Var((*Bool)(&c.PrintVersion), "version", "print the version and exit")
+	BoolVar(fs, &c.PrintVersion, "version", "print the version and exit")
 	return fs
 }
 
-func (c *Cluster) flags(fs *flag.FlagSet) {
+func (c *Cluster) flags(fs *pflag.FlagSet) {
 	fs.StringVar(&c.Dir, "dir", "rlserver-data", "data `directory` for the node's identity, policies and buckets")
 	fs.StringVar(&c.busAddr, "bus-addr", "", "`address` of the bus port (default: the port of --addr plus 10000)")
 	fs.StringVar(&c.AnnounceAddr, "announce-addr", "",
@@ -144,17 +145,17 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 	fs.StringVar(&c.FailureZone, "failure-zone", "",
 		"`name` of this node's zone, a group of nodes that may fail together. The cluster puts a slot's owner "+
 			"and replica into different zones")
-	fs.Var((*Bool)(&c.TrustClock), "trust-clock",
+	BoolVar(fs, &c.TrustClock, "trust-clock",
 		"accept this machine's date, even if saved data or other nodes disagree. Use the flag for one start "+
 			"only, because a wrong clock can erase counts")
-	fs.Var((*Bool)(&c.AutoReplace), "auto-replace",
+	BoolVar(fs, &c.AutoReplace, "auto-replace",
 		// With this flag, a node that --peers omits waits for the cluster, instead of failing.
 		"if this node starts without saved data, let it replace the stopped node with the same --node-name")
 	fs.Var((*Duration)(&c.AutoRemove), "auto-remove",
 		"`time` for which a node must be down before the leader removes it; 0 means never. The leader removes no "+
 			"voter, and no node that owns slots")
 	c.AutoDrain = true
-	fs.Var((*Bool)(&c.AutoDrain), "auto-drain",
+	BoolVar(fs, &c.AutoDrain, "auto-drain",
 		"let the leader move the slots away from a node that stays slow. Setting false on one node disables "+
 			"this for the whole cluster")
 	fs.StringVar(&c.secretFile, "cluster-secret-file", "",
@@ -162,7 +163,7 @@ func (c *Cluster) flags(fs *flag.FlagSet) {
 			"or --bus-cert, the node cannot connect to other nodes")
 	IntVar(fs, &c.RaftMultiplier, "raft-multiplier", 1,
 		"`factor` from 1 to 10 that multiplies the timeouts between nodes. Raise it on slow networks")
-	fs.Var((*Bool)(&c.Redirect), "redirect",
+	BoolVar(fs, &c.Redirect, "redirect",
 		"when another node owns a bucket, reply with that node's address (MOVED) instead of forwarding the "+
 			"check. Callers then "+
 			"need a library for Redis Cluster")

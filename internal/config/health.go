@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"crypto/tls"
 	"errors"
-	"flag"
 	"fmt"
 	"net"
 	"net/url"
 	"time"
+
+	"github.com/spf13/pflag"
 )
 
 // Health holds the settings of `rlserver health`.
@@ -19,41 +20,39 @@ type Health struct {
 
 	CertOptional bool // a server that refuses the TLS handshake counts as alive
 
+	server *Config
 	ready  bool
 	client TLSFlags
 }
 
-// Register adds the flags that `rlserver health` has besides the server's.
-func (h *Health) Register(fs *flag.FlagSet) {
-	h.Timeout = 2 * time.Second
-	fs.Var((*Bool)(&h.ready), "ready",
+// NewHealth adds to fs the flags that `rlserver health` has besides those of server. They become settings of
+// server too, so that they have variables and lines in the --config file.
+func NewHealth(fs *pflag.FlagSet, server *Config) *Health {
+	h := &Health{server: server, Timeout: 2 * time.Second}
+	BoolVar(fs, &h.ready, "ready",
 		"check that the server takes requests (/readyz); without it, only check that the server does not hang (/healthz)")
 	fs.Var((*Duration)(&h.Timeout), "timeout", "maximum `time` to wait for the response")
 	fs.StringVar(&h.client.cert, "cert", "", "`file` with a client certificate, for a server with --tls-ca (default: --tls-cert)")
 	fs.StringVar(&h.client.key, "key", "", "`file` with the private key of --cert (default: --tls-key)")
-	fs.Var((*Bool)(&h.CertOptional), "cert-optional",
+	BoolVar(fs, &h.CertOptional, "cert-optional",
 		"without --ready, also succeed if the server refuses the client certificate, and ask without one if it is unreadable")
+	server.flagSet.AddFlagSet(fs)
+	return h
 }
 
-// ParseHealth reads the settings of `rlserver health`: its own flags and the server's, from the
-// same sources as Parse. It reads no password file and validates only the settings that it uses,
-// so that a mistake elsewhere does not make a running server look dead. For --help, it returns
-// flag.ErrHelp.
-func ParseHealth(args []string, lookupEnv func(string) (string, bool)) (Health, error) {
-	var h Health
-	c := defaults()
-	h.Register(c.flagSet)
-	if _, err := readSettings(c.flagSet, args, lookupEnv); errors.Is(err, flag.ErrHelp) {
-		return h, err
-	} else if err != nil {
-		return h, fmt.Errorf("%w\nrlserver health --help lists the flags", err)
+// Load reads the same sources as Config.Load. It reads no password file and validates only the settings that it
+// uses, so that a mistake elsewhere does not make a running server look dead.
+func (h *Health) Load(lookupEnv func(string) (string, bool)) error {
+	c := h.server
+	if _, err := readSettings(c.flagSet, lookupEnv); err != nil {
+		return fmt.Errorf("%w\nrlserver health --help lists the flags", err)
 	}
 	if h.Timeout <= 0 {
-		return h, fmt.Errorf("--timeout must be more than 0, got %s", h.Timeout)
+		return fmt.Errorf("--timeout must be more than 0, got %s", h.Timeout)
 	}
 	addr, err := localAdminAddr(c.AdminAddr)
 	if err != nil {
-		return h, err
+		return err
 	}
 	target := url.URL{Scheme: "http", Host: addr, Path: "/healthz"}
 	if h.ready {
@@ -68,7 +67,7 @@ func ParseHealth(args []string, lookupEnv func(string) (string, bool)) (Health, 
 		}
 		if h.TLS, err = client.ClientConfig(); err != nil {
 			if !h.CertOptional {
-				return h, err
+				return err
 			}
 			h.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 		}
@@ -76,7 +75,7 @@ func ParseHealth(args []string, lookupEnv func(string) (string, bool)) (Health, 
 		h.TLS.InsecureSkipVerify = true
 	}
 	h.URL = target.String()
-	return h, nil
+	return nil
 }
 
 // localAdminAddr returns the address at which this machine reaches a listener on --admin-addr.

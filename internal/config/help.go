@@ -1,11 +1,9 @@
 package config
 
 import (
-	"flag"
-	"fmt"
-	"io"
-	"strconv"
 	"strings"
+
+	"github.com/spf13/pflag"
 )
 
 // flagTopic is a heading with the space-separated names of its flags.
@@ -31,17 +29,18 @@ func flagTopics() []flagTopic {
 // FlagGroup holds the flags of one topic.
 type FlagGroup struct {
 	Title string
-	Flags []*flag.Flag
+	Flags *pflag.FlagSet
 }
 
 // FlagGroups returns all flags of the rlserver command, grouped by topic.
 func FlagGroups() []FlagGroup {
-	fs, topics := defaults().flagSet, flagTopics()
+	fs, topics := New().flagSet, flagTopics()
 	groups := make([]FlagGroup, len(topics))
 	for i, topic := range topics {
-		groups[i].Title = topic.title
+		groups[i] = FlagGroup{Title: topic.title, Flags: NewFlagSet()}
+		groups[i].Flags.SortFlags = false
 		for name := range strings.FieldsSeq(topic.names) {
-			groups[i].Flags = append(groups[i].Flags, fs.Lookup(name))
+			groups[i].Flags.AddFlag(fs.Lookup(name))
 		}
 	}
 	return groups
@@ -72,50 +71,20 @@ A flag such as --max-memory 64mb can also be set in the environment
 Flags override the environment, which overrides the file.
 `
 
-// Usage prints the server's part of --help, which follows the list of subcommands.
-func Usage(w io.Writer) {
-	fmt.Fprint(w, usageHeader)
+// Usage returns the server's part of --help, which follows the list of subcommands.
+func Usage() string {
+	sections := []string{usageHeader}
 	for _, group := range FlagGroups() {
-		PrintFlags(w, group.Title, group.Flags)
+		sections = append(sections, FlagHelp(group.Title, group.Flags))
 	}
+	return strings.Join(sections, "")
 }
 
-// PrintFlags prints flags under a heading, or nothing if there are none.
-func PrintFlags(w io.Writer, title string, flags []*flag.Flag) {
-	if len(flags) > 0 {
-		fmt.Fprintf(w, "\n%s:\n", title)
+// FlagHelp describes flags under a heading, in 80 columns. It returns "" if there are none.
+func FlagHelp(title string, flags *pflag.FlagSet) string {
+	if !flags.HasFlags() {
+		return ""
 	}
-	for _, f := range flags {
-		printFlag(w, f)
-	}
-}
-
-const (
-	helpWidth  = 80 // maximum line length of --help
-	helpIndent = 31 // width of the column of flag names
-)
-
-// printFlag prints a flag's name, description and default, wrapped to 80 columns.
-func printFlag(w io.Writer, f *flag.Flag) {
-	argument, description := flag.UnquoteUsage(f)
-	words := strings.Fields(description)
-	if value := f.DefValue; value != "" && value != "false" {
-		if strings.Contains(value, ":") { // quotes show where an address or URL ends
-			value = strconv.Quote(value)
-		}
-		words = append(words, "(default "+value+")")
-	}
-	line := fmt.Sprintf("%-*s", helpIndent, "  --"+f.Name+" "+argument+" ")
-	if len(line) > helpIndent {
-		fmt.Fprintln(w, strings.TrimRight(line, " "))
-		line = strings.Repeat(" ", helpIndent)
-	}
-	for _, word := range words {
-		if len(line)+1+len(word) > helpWidth {
-			fmt.Fprintln(w, line)
-			line = strings.Repeat(" ", helpIndent)
-		}
-		line += " " + word
-	}
-	fmt.Fprintln(w, line)
+	const room = "\n    " // pflag leaves it at the start of each line, for a flag's single letter
+	return "\n" + title + ":" + strings.ReplaceAll("\n"+flags.FlagUsagesWrapped(80+len(room)-1), room, "\n")
 }

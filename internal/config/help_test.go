@@ -1,14 +1,15 @@
 package config
 
 import (
-	"flag"
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/spf13/pflag"
 )
 
 func TestEveryFlagIsInOneGroup(t *testing.T) {
-	fs, groups := defaults().flagSet, map[string]int{}
+	fs, groups := New().flagSet, map[string]int{}
 	for _, topic := range flagTopics() {
 		for name := range strings.FieldsSeq(topic.names) {
 			groups[name]++
@@ -17,7 +18,7 @@ func TestEveryFlagIsInOneGroup(t *testing.T) {
 			}
 		}
 	}
-	fs.VisitAll(func(f *flag.Flag) {
+	fs.VisitAll(func(f *pflag.Flag) {
 		if n := groups[f.Name]; n != 1 {
 			t.Errorf("--%s appears %d times in flagTopics, want once", f.Name, n)
 		}

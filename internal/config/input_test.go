@@ -1,7 +1,6 @@
 package config
 
 import (
-	"io"
 	"strings"
 	"testing"
 
@@ -10,7 +9,7 @@ import (
 
 func mustParse(t *testing.T, args ...string) *Config {
 	t.Helper()
-	cfg, err := Parse(args, environ(nil), io.Discard)
+	cfg, err := Parse(args, environ(nil))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +50,7 @@ func TestConfigMistakes(t *testing.T) {
 	} {
 		t.Run(line, func(t *testing.T) {
 			file := servertest.WriteFile(t, "rlserver.conf", "# comment\n"+line+"\n")
-			_, err := Parse([]string{"--config", file}, environ(nil), io.Discard)
+			_, err := Parse([]string{"--config", file}, environ(nil))
 			if err == nil {
 				t.Fatal("no error")
 			}
@@ -67,7 +66,7 @@ func TestConfigMistakes(t *testing.T) {
 func TestMistakeGetsNoLineFromItsValue(t *testing.T) {
 	file := servertest.WriteFile(t, "rlserver.conf", "max-key 100\n")
 	for _, arg := range []string{"--log-format=text --max-key 5", "--password-file=/nonexistent/a--max-key"} {
-		_, err := Parse([]string{"--config", file, arg}, environ(nil), io.Discard)
+		_, err := Parse([]string{"--config", file, arg}, environ(nil))
 		if err == nil || strings.Contains(err.Error(), file) {
 			t.Errorf("%s: got %v, want an error without a line", arg, err)
 		}
@@ -79,9 +78,15 @@ func TestFlagMistakes(t *testing.T) {
 		"--admin-password --huge-pages": "--admin-password has no value",
 		"--dir --password=hunter2":      "--dir has no value",
 		"--password-file=":              "--password-file has no value",
-		"---password=hunter2":           "word 1 after rlserver is not a flag",
+		"---password=hunter2":           "with two dashes",
+		"-password=hunter2":             "with two dashes\nDid you mean --password?",
+		"hunter2":                       "unexpected argument: word 1 after rlserver is not a flag; write a boolean value as --flag=false",
+		"--redirect -- - hunter2":       "word 3 after rlserver is not a flag",
+		"--max-log x":                   `invalid argument "x" for "--max-log" flag: want a whole number`,
+		"--nosuch hunter2":              "unknown flag: --nosuch",
+		"--log-level":                   "flag needs an argument: --log-level",
 	} {
-		_, err := Parse(strings.Fields(args), environ(nil), io.Discard)
+		_, err := Parse(strings.Fields(args), environ(nil))
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: got %v, want %s", args, err, want)
 		}
@@ -107,7 +112,7 @@ func TestSettingValues(t *testing.T) {
 		{"max-memory", "1.5 GB", "1536mb"},
 	} {
 		t.Run(test.name+" "+test.value, func(t *testing.T) {
-			fromVariable, err := Parse(nil, environ(map[string]string{EnvName(test.name): test.value}), io.Discard)
+			fromVariable, err := Parse(nil, environ(map[string]string{EnvName(test.name): test.value}))
 			if err != nil {
 				t.Fatal(err)
 			}

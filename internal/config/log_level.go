@@ -11,7 +11,10 @@ type levelValue slog.LevelVar
 
 func (l *levelValue) String() string { return (*slog.LevelVar)(l).Level().String() }
 
-// Set implements flag.Value.
+// Type implements pflag.Value.
+func (l *levelValue) Type() string { return "level" }
+
+// Set implements pflag.Value.
 func (l *levelValue) Set(text string) error {
 	text = strings.TrimSpace(text)
 	if ours, err := levelFromRedis(text); err == nil {

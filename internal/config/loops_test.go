@@ -1,7 +1,6 @@
 package config
 
 import (
-	"io"
 	"runtime"
 	"testing"
 )
@@ -19,7 +18,7 @@ func TestLoopsFollowTheCPULimit(t *testing.T) {
 		{"auto", 1, 1}, {"auto", 2, 1}, {"auto", 5, 2}, {"auto", 16, 8}, {"3", 2, 3}, {"0", 16, 0},
 	} {
 		runtime.GOMAXPROCS(row.procs)
-		cfg, err := Parse([]string{"--loops", row.flag}, environ(nil), io.Discard)
+		cfg, err := Parse([]string{"--loops", row.flag}, environ(nil))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -23,7 +23,10 @@ func (s *secretValue) String() string {
 	return hidden
 }
 
-// Set accepts any text, because package flag would quote a refused value in its error.
+// Type implements pflag.Value.
+func (s *secretValue) Type() string { return "password" }
+
+// Set accepts any text, because package pflag would quote a refused value in its error.
 func (s *secretValue) Set(text string) error {
 	*s = secretValue(text)
 	return nil

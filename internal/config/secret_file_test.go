@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -140,7 +139,7 @@ func TestSecretFilesRefuseCommentsAndVariables(t *testing.T) {
 	} {
 		name := servertest.WriteFile(t, "secret", strings.ReplaceAll(text, "SECRET", "hunter2-0123456789"))
 		for _, args := range secretFileFlags(t, name) {
-			_, err := Parse(args, environ(nil), io.Discard)
+			_, err := Parse(args, environ(nil))
 			got := fmt.Sprint(err)
 			showsLine := strings.Contains(got, "hunter2") || strings.Contains(got, "January")
 			if !strings.Contains(got, name+": "+want) || showsLine {

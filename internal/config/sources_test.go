@@ -1,7 +1,6 @@
 package config
 
 import (
-	"io"
 	"strings"
 	"testing"
 	"time"
@@ -21,13 +20,13 @@ func environ(variables map[string]string) func(string) (string, bool) {
 // The command line overrides the environment, which overrides the file.
 func TestPrecedence(t *testing.T) {
 	file := servertest.WriteFile(t, "rlserver.conf", "# sizes\r\nmax-memory 2mb\nmax-key 2\nmax-log 2\r\n\nsweep-idle 2s # short\ntls-addr \"\"\n")
-	cfg, err := Parse([]string{"--max-memory=4mb", "-max-key", "4"}, environ(map[string]string{
+	cfg, err := Parse([]string{"--max-memory=4mb", "--max-key", "4"}, environ(map[string]string{
 		"RLSERVER_CONFIG":     file,
 		"RLSERVER_MAX_MEMORY": "3mb",
 		"RLSERVER_MAX_LOG":    "3",
 		"RLSERVER_ADMIN_ADDR": "",
 		"RLSERVER_PORT":       "tcp://10.0.0.1:7379", // Kubernetes sets this for a service named rlserver
-	}), io.Discard)
+	}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,24 +37,19 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
-// Parse reports the mistakes in the flags, the environment and the --config file in one error,
+// Once the command line is read, Parse reports the mistakes in all settings in one error,
 // which quotes no word that may be a secret.
 func TestEveryMistake(t *testing.T) {
 	file := servertest.WriteFile(t, "rlserver.conf", "max-key many\nmax-key 3\nnosuch 1\nversion true\nmax-output -1\n")
 	_, err := Parse([]string{
-		"hunter2", "--max-log", "x", "--nosuch", "hunter2", "--max-memory=1kb", "--addr", "here", "--", "-", "--log-format", "xml",
+		"--max-memory=1kb", "--addr", "here", "--log-format", "xml",
 		"--tls-addr", "0.0.0.0:1", "--acl-file", "/nonexistent/acl", "--password", "", "--admin-password", "hunter2",
-		"--admin-password-file", "/nonexistent/secret", "--admin-tls", "--max-args", "0", "--log-level",
-	}, environ(map[string]string{"RLSERVER_CONFIG": file, "RLSERVER_SWEEP_IDLE": "soon", "RLSERVER_MAX_ARGS": "x"}), io.Discard)
+		"--admin-password-file", "/nonexistent/secret", "--admin-tls", "--max-args", "0",
+	}, environ(map[string]string{"RLSERVER_CONFIG": file, "RLSERVER_SWEEP_IDLE": "soon", "RLSERVER_MAX_ARGS": "x"}))
 	if err == nil {
 		t.Fatal("no error")
 	}
 	want := []string{
-		"unexpected argument: word 1 after rlserver is not a flag; write a boolean value as --flag=false",
-		`invalid value "x" for flag -max-log: want a whole number`,
-		"flag provided but not defined: -nosuch",
-		"unexpected argument: word 10 after rlserver is not a flag; write a boolean value as --flag=false",
-		"flag needs an argument: -log-level",
 		`invalid value "soon" for RLSERVER_SWEEP_IDLE: want a time such as 1500ms, 1s, 5m or 1h`,
 		file + `: line 1: invalid value "many" for max-key: want a whole number`,
 		file + ": line 2: max-key is already set in line 1; keep one of the lines",
@@ -80,7 +74,7 @@ func TestEveryMistake(t *testing.T) {
 
 func TestWarningsUseTheGivenEnvironment(t *testing.T) {
 	t.Setenv("RLSERVER_ACL_FILE", "")
-	cfg, err := Parse(nil, environ(map[string]string{"RLSERVER_PASSWORD": ""}), io.Discard)
+	cfg, err := Parse(nil, environ(map[string]string{"RLSERVER_PASSWORD": ""}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,6 +96,8 @@ func TestParseEmbedded(t *testing.T) {
 	for arg, want := range map[string]string{
 		"--help":                          "not settings",
 		"--version":                       "not settings",
+		"-http-addr=:0":                   "with two dashes",
+		"hunter2":                         "word 1",
 		"--addr=:0":                       "would be open to the network",
 		"--on-error=":                     "--on-error must be",
 		"--cluster-secret-file=" + secret: "--bus-addr must be given",

@@ -4,8 +4,9 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"flag"
 	"fmt"
+
+	"github.com/spf13/pflag"
 )
 
 // ServerTLS returns the TLS configuration for a listener that offers the given protocols by ALPN.
@@ -60,7 +61,7 @@ func listenerConfig(c *reloadableCert[tls.Config], files pemFiles) (*tls.Config,
 type TLSFlags struct{ ca, cert, key string }
 
 // Register declares the flags in fs.
-func (t *TLSFlags) Register(fs *flag.FlagSet) {
+func (t *TLSFlags) Register(fs *pflag.FlagSet) {
 	fs.StringVar(&t.ca, "ca", "", "PEM `file` with the CAs that verify the server's certificate (default: the system's CAs)")
 	fs.StringVar(&t.cert, "cert", "", "PEM `file` with a client certificate, for a server with --tls-ca")
 	fs.StringVar(&t.key, "key", "", "PEM `file` with the private key of --cert")

@@ -2,12 +2,13 @@ package config
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"math"
 	"net"
 	"strconv"
 	"time"
+
+	"github.com/spf13/pflag"
 
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/base/input"
@@ -146,7 +147,7 @@ func (c *Config) Settings(addr string) []commands.Setting {
 			add(t.redis, t.toRedis(c.flagSet.Lookup(t.flag).Value.String()))
 		}
 	}
-	c.flagSet.VisitAll(func(f *flag.Flag) {
+	c.flagSet.VisitAll(func(f *pflag.Flag) {
 		if inFile(f) {
 			add(f.Name, f.Value.String())
 		}

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -70,7 +69,7 @@ func TestProtectedMode(t *testing.T) {
 			for _, a := range test.args {
 				args = append(args, a...)
 			}
-			_, err := Parse(args, environ(nil), io.Discard)
+			_, err := Parse(args, environ(nil))
 			if test.want == "" && err != nil {
 				t.Fatal(err)
 			}
@@ -84,7 +83,7 @@ func TestProtectedMode(t *testing.T) {
 func TestReloadKeepsProxyAddressesProtected(t *testing.T) {
 	for _, flag := range []string{"--http-addr", "--grpc-addr"} {
 		acl := servertest.WriteFile(t, "acl", "user app on >pw ~* +@decide\n")
-		cfg, err := Parse([]string{flag, ":0", "--acl-file", acl}, environ(nil), io.Discard)
+		cfg, err := Parse([]string{flag, ":0", "--acl-file", acl}, environ(nil))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +96,7 @@ func TestReloadKeepsProxyAddressesProtected(t *testing.T) {
 }
 
 func TestRedirectNeedsCluster(t *testing.T) {
-	_, err := Parse([]string{"--redirect"}, environ(nil), io.Discard)
+	_, err := Parse([]string{"--redirect"}, environ(nil))
 	if err == nil || !strings.Contains(err.Error(), "--redirect needs --cluster-secret-file") {
 		t.Error(err)
 	}
@@ -109,14 +108,14 @@ func TestFailureZoneIsChecked(t *testing.T) {
 		"--failure-zone a --role gateway": "--failure-zone cannot be combined with --role gateway",
 		"--failure-zone $(ZONE)":          `hyphens and underscores, got "$(ZONE)"`,
 	} {
-		if _, err := Parse(strings.Fields(args), environ(nil), io.Discard); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Parse(strings.Fields(args), environ(nil)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", args, err)
 		}
 	}
 }
 
 func TestShutdownDelayIsNotNegative(t *testing.T) {
-	_, err := Parse([]string{"--shutdown-delay", "-1s"}, environ(nil), io.Discard)
+	_, err := Parse([]string{"--shutdown-delay", "-1s"}, environ(nil))
 	if err == nil || !strings.Contains(err.Error(), "must not be negative") {
 		t.Errorf("got %v", err)
 	}

@@ -2,11 +2,12 @@ package config
 
 import (
 	"errors"
-	"flag"
 	"runtime"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/spf13/pflag"
 
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/snapshot"
@@ -27,7 +28,10 @@ func (b *Bytes) String() string {
 	return strconv.FormatInt(int64(*b), 10)
 }
 
-// Set implements flag.Value.
+// Type implements pflag.Value.
+func (b *Bytes) Type() string { return "bytes" }
+
+// Set implements pflag.Value.
 func (b *Bytes) Set(text string) error {
 	n, err := input.Bytes(text)
 	if err != nil {
@@ -50,7 +54,10 @@ func (d *Duration) String() string {
 	return text
 }
 
-// Set implements flag.Value.
+// Type implements pflag.Value.
+func (d *Duration) Type() string { return "time" }
+
+// Set implements pflag.Value.
 func (d *Duration) Set(text string) error {
 	span, err := input.Duration(text)
 	if err != nil {
@@ -65,19 +72,17 @@ type intValue[T int | int64] struct{ n *T }
 
 // IntVar declares an integer flag that is stored in *n and defaults to value. The flag accepts
 // forms such as 1000, 1_000 and 1e3; see input.Int.
-func IntVar[T int | int64](fs *flag.FlagSet, n *T, name string, value T, usage string) {
+func IntVar[T int | int64](fs *pflag.FlagSet, n *T, name string, value T, usage string) {
 	*n = value
 	fs.Var(intValue[T]{n}, name, usage)
 }
 
-func (v intValue[T]) String() string {
-	if v.n == nil { // package flag also calls String on a zero intValue
-		return "0"
-	}
-	return strconv.FormatInt(int64(*v.n), 10)
-}
+func (v intValue[T]) String() string { return strconv.FormatInt(int64(*v.n), 10) }
 
-// Set implements flag.Value.
+// Type implements pflag.Value.
+func (v intValue[T]) Type() string { return "number" }
+
+// Set implements pflag.Value.
 func (v intValue[T]) Set(text string) error {
 	n, err := input.Int(text)
 	if err != nil || int64(T(n)) != n {
@@ -87,27 +92,29 @@ func (v intValue[T]) Set(text string) error {
 	return nil
 }
 
-// Bool is a boolean flag value that also accepts words such as yes and off; see input.Bool.
-type Bool bool
+// boolValue is a boolean flag value that also accepts words such as yes and off; see input.Bool.
+type boolValue bool
 
-// IsBoolFlag makes package flag read the flag without a value as true.
-func (b *Bool) IsBoolFlag() bool { return true }
+// BoolVar declares a boolean flag that is stored in *on. Without a value, the flag means true.
+func BoolVar(fs *pflag.FlagSet, on *bool, name, usage string) {
+	fs.VarPF((*boolValue)(on), name, "", usage).NoOptDefVal = "true"
+}
 
-func (b *Bool) String() string { return strconv.FormatBool(bool(*b)) }
+func (b *boolValue) String() string { return strconv.FormatBool(bool(*b)) }
 
-// Set implements flag.Value.
-func (b *Bool) Set(text string) error {
+// Type implements pflag.Value.
+func (b *boolValue) Type() string { return "bool" }
+
+// Set implements pflag.Value.
+func (b *boolValue) Set(text string) error {
 	value, err := input.Bool(text)
 	if err == nil {
-		*b = Bool(value)
+		*b = boolValue(value)
 	}
 	return err
 }
 
-func isBool(f *flag.Flag) bool {
-	_, ok := f.Value.(*Bool)
-	return ok
-}
+func isBool(f *pflag.Flag) bool { return f.NoOptDefVal != "" }
 
 // loopsValue is the value of --loops: a number of event loops, or autoLoops.
 type loopsValue int
@@ -121,7 +128,10 @@ func (l *loopsValue) String() string {
 	return strconv.Itoa(int(*l))
 }
 
-// Set implements flag.Value.
+// Type implements pflag.Value.
+func (l *loopsValue) Type() string { return "number" }
+
+// Set implements pflag.Value.
 func (l *loopsValue) Set(text string) error {
 	n, err := input.Int(text)
 	switch {
@@ -165,7 +175,10 @@ func (s *syncValue) String() string {
 	return (*Duration)(s).String()
 }
 
-// Set implements flag.Value.
+// Type implements pflag.Value.
+func (s *syncValue) Type() string { return "when" }
+
+// Set implements pflag.Value.
 func (s *syncValue) Set(text string) error {
 	every, err := input.Duration(text)
 	switch {

@@ -25,8 +25,8 @@ func TestHelpAndVersion(t *testing.T) {
 		{"help", 0, "rlserver explain WHO", ""},
 		{"--version --addr nonsense", 0, version, ""},
 		{"--help", 0, "(default \"127.0.0.1:7379\")", ""},
-		{"--nosuch -h", 0, "RLSERVER_MAX_MEMORY", ""},
-		{"--nosuch", 1, "", "rlserver: flag provided but not defined: -nosuch\nrlserver --help lists the settings\n"},
+		{"--redirect -h", 0, "RLSERVER_MAX_MEMORY", ""},
+		{"--nosuch", 1, "", "rlserver: unknown flag: --nosuch\nrlserver --help lists the flags\n"},
 		{"docs", 1, "", "rlserver: usage: rlserver docs DIR\n"},
 	} {
 		t.Run(test.args, func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestUnknownCommandListsAllAndSuggestsOne(t *testing.T) {
 	if got.Exit != 1 || !strings.Contains(got.Stderr, "Did you mean exempt?") || strings.Contains(got.Stderr, "-from") {
 		t.Errorf("got %+v", got)
 	}
-	for _, listed := range regexp.MustCompile(`(?m)^  rlserver ([a-z]+)`).FindAllStringSubmatch(run("exmpt", "-h").Stdout, -1) {
+	for _, listed := range regexp.MustCompile(`(?m)^  rlserver ([a-z]+)`).FindAllStringSubmatch(run("help").Stdout, -1) {
 		if !regexp.MustCompile(`(,|or) ` + listed[1] + `\b`).MatchString(got.Stderr) {
 			t.Errorf("the list lacks %s: %s", listed[1], got.Stderr)
 		}

@@ -79,7 +79,7 @@ func TestClusterCommandMistakes(t *testing.T) {
 		"recover":                "--dir must name",
 		"recover --dir " + dir:   "is not the data directory of a node",
 		"recover --dir a b":      `unexpected argument "b"`,
-		"recover --directory /x": "flag provided but not defined",
+		"recover --directory /x": "unknown flag: --directory",
 	} {
 		got := harness.Run(t, append([]string{"cluster"}, strings.Fields(args)...)...)
 		if got.Exit != 1 || !strings.Contains(got.Stderr, want) {

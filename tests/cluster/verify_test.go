@@ -69,7 +69,7 @@ func (s *verifiedSite) ask(visitor, uri string) (int, http.Header) {
 func (s *verifiedSite) verify(ctx context.Context, t *testing.T, exit int, path string, flags ...string) string {
 	t.Helper()
 	var out strings.Builder
-	code, _ := cli.Run(ctx, append([]string{"verify", s.url + path, "--url", "http://" + s.node.AdminAddr}, flags...), cli.Process{
+	code := cli.Run(ctx, append([]string{"verify", s.url + path, "--url", "http://" + s.node.AdminAddr}, flags...), cli.Process{
 		LookupEnv: func(string) (string, bool) { return "", false }, Stdout: &out, Stderr: &out, Dial: servertest.SocketsOf(t).Dial,
 	})
 	if code != exit {

@@ -3,7 +3,6 @@ package harness
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"os/exec"
 	"slices"
@@ -48,7 +47,7 @@ func (l launch) simulate(t *testing.T) *Server {
 		simulated: sim,
 	}
 	// An event loop needs real sockets.
-	cfg, err := config.Parse(append([]string{"--dir", t.TempDir(), "--loops", "0"}, l.args...), l.lookupEnv, io.Discard)
+	cfg, err := config.Parse(append([]string{"--dir", t.TempDir(), "--loops", "0"}, l.args...), l.lookupEnv)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,13 +147,10 @@ func Run(t *testing.T, args ...string) servertest.Result {
 		return servertest.Run(t, ServerCommand(t, args...))
 	}
 	var stdout, stderr strings.Builder
-	code, found := cli.Run(t.Context(), args, cli.Process{
+	code := cli.Run(t.Context(), args, cli.Process{
 		LookupEnv: launch{}.lookupEnv, Stdin: strings.NewReader(""), Stdout: &stdout, Stderr: &stderr,
 		Dial: servertest.SocketsOf(t).Dial,
 	})
-	if !found {
-		t.Fatalf("%q is no subcommand", args)
-	}
 	return servertest.Result{Stdout: stdout.String(), Stderr: stderr.String(), Exit: code}
 }
 

@@ -18,7 +18,6 @@ func TestNothingReadsTheWordsOfAnError(t *testing.T) {
 		"client/errors.go": "it reads a RESP error, which is a line of text in every release",
 
 		"internal/base/yamldoc/parse.go":     "the YAML library has the line only in its text",
-		"internal/config/sources.go":         "package flag has no values for its errors",
 		"internal/entrance/envoy/json.go":    "it shortens a text of the protobuf library",
 		"internal/node/refusals_tls.go":      "package tls has no values for its errors",
 		"internal/cli/certificate_advice.go": "package tls has no values for its errors",
