@@ -201,6 +201,17 @@ func TestBlockWinsAndReplacesNoPolicy(t *testing.T) {
 	}
 }
 
+func TestBlockTakesItsOwnScopeBesideMany(t *testing.T) {
+	c, cfg := newFakeCluster(newFakeNode())
+	for i := range policy.MaxScopes {
+		c.addPolicy(t, policy.Policy{Name: fmt.Sprint("p", i), Scope: fmt.Sprint("s", i)})
+	}
+	expectPage(t, browse(New(cfg), "", "/v1/block?client=a", "for=1h"), http.StatusSeeOther)
+	if block := c.View().Get("block:a"); block == nil || block.Scope != "blocks" {
+		t.Errorf("got %+v, want a block in the scope blocks", block)
+	}
+}
+
 func TestBlockErrors(t *testing.T) {
 	c, cfg := newFakeCluster(newFakeNode())
 	s := New(cfg)

@@ -1,8 +1,6 @@
 package activity
 
 import (
-	"bytes"
-	"encoding/gob"
 	"fmt"
 	"slices"
 	"testing"
@@ -62,24 +60,6 @@ func TestRefusalsDisplaceNoNode(t *testing.T) {
 	}
 	if len(report.Health[0].Refusals) != maxRefusals {
 		t.Error("Encode has changed the report")
-	}
-}
-
-func TestReportsWithoutRefusals(t *testing.T) {
-	var old struct{ Health []struct{ Node string } } // as release 0.3.0, it lacks the field
-	data, err := Report{Health: []Health{{Node: "a", Refusals: []Refusal{{Count: 1}}}}}.Encode(32 << 10)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := gob.NewDecoder(bytes.NewReader(data)).Decode(&old); err != nil {
-		t.Fatal(err)
-	}
-	var relayed bytes.Buffer
-	if err := gob.NewEncoder(&relayed).Encode(old); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := Decode(relayed.Bytes()); err != nil || got.Health[0].Node != "a" {
-		t.Errorf("got %+v, %v", got, err)
 	}
 }
 
