@@ -505,7 +505,7 @@ paths:
       summary: Remove the names and values of a change from the history of all members.
       description: |
         The change keeps its ID, time, user and action, and can no longer be undone. The user needs @admin and the key
-        pattern ~*. All members must have feature level 8.
+        pattern ~*.
       requestBody:
         required: true
         content:

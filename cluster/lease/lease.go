@@ -15,35 +15,23 @@
 // would keep an expired lease valid. Times of different nodes are never compared.
 package lease
 
-import (
-	"errors"
-	"fmt"
-)
-
 // NodeID is a node's random id, 1 to MaxID bytes long.
 type NodeID string
 
 // MaxID is the maximum length of a NodeID, in bytes.
 const MaxID = 64
 
-// Limits of Config.Lease and Config.Rho.
-const (
-	MinLease = 10_000_000        // shortest lease time: 10 ms, in nanoseconds
-	MaxLease = 3_600_000_000_000 // longest lease time: 1 h, in nanoseconds
-	MaxRho   = 200_000           // largest clock drift: 20%, in parts per million
-)
-
 // Config configures one node. Rho must be equal on all nodes; the other fields may differ.
 // Durations are in nanoseconds.
 type Config struct {
 	Self  NodeID
-	Lease int64 // duration of a grant, from MinLease to MaxLease
+	Lease int64 // duration of a grant
 	Tick  int64 // interval between grant requests
 	Poll  int64 // interval at which the leader asks voters to stop granting to silent nodes
 	// Guard is how much earlier a lease ends than its grants. It leaves time to send a reply after
 	// the last check of the lease.
 	Guard int64
-	Rho   int64 // maximum error of a clock's rate, in parts per million, from 0 to MaxRho
+	Rho   int64 // maximum error of a clock's rate, in parts per million
 }
 
 // DefaultConfig returns settings with which a crashed owner is replaced in 1.0 to 1.4 s.
@@ -58,33 +46,9 @@ func DefaultConfig(self NodeID) Config {
 	}
 }
 
-// Validate returns an error that lists every out-of-range field.
-func (c Config) Validate() error {
-	var errs []error
-	if len(c.Self) == 0 || len(c.Self) > MaxID {
-		errs = append(errs, fmt.Errorf("lease: the node id has %d bytes, must be 1 to %d", len(c.Self), MaxID))
-	}
-	if c.Lease < MinLease || c.Lease > MaxLease {
-		errs = append(errs, fmt.Errorf("lease: the lease time is %d ns, must be %d to %d", c.Lease, MinLease, int64(MaxLease)))
-	}
-	if c.Tick <= 0 || c.Tick > c.Lease/2 {
-		errs = append(errs, fmt.Errorf("lease: the tick is %d ns, must be positive and at most half the lease time", c.Tick))
-	}
-	if c.Poll <= 0 || c.Poll > c.Lease {
-		errs = append(errs, fmt.Errorf("lease: the poll interval is %d ns, must be positive and at most the lease time", c.Poll))
-	}
-	if c.Guard < 0 || c.Guard >= c.Lease-c.Tick {
-		errs = append(errs, fmt.Errorf("lease: the guard is %d ns, must be at least 0 and less than the lease time minus the tick", c.Guard))
-	}
-	if c.Rho < 0 || c.Rho > MaxRho {
-		errs = append(errs, fmt.Errorf("lease: rho is %d ppm, must be 0 to %d", c.Rho, MaxRho))
-	}
-	return errors.Join(errs...)
-}
-
 // Stretch adds the worst-case clock drift to d. It returns how far the fastest allowed clock
 // advances while the slowest advances by d: d(1+rho)/(1-rho), rounded up. d must be from 0 to
-// MaxLease.
+// one hour.
 func (c Config) Stretch(d int64) int64 {
 	const million = 1_000_000
 	slow := million - c.Rho

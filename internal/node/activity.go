@@ -51,7 +51,7 @@ func (n *Node) gatherOnGateway() activity.Report {
 		all.Missing = slices.DeleteFunc(all.Missing, func(name string) bool { return name == n.cfg.NodeName })
 		all = activity.Merge(all, own)
 	}
-	return activity.Merge(all, activity.Report{Health: own.Health}) // an older member drops the health
+	return activity.Merge(all, activity.Report{Health: own.Health}) // a member cuts it from a long report
 }
 
 // findDenials implements ops.Core.Denials. It reads its own log last, so that the denials which a gateway

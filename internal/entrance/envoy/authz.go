@@ -25,7 +25,7 @@ const authzRoute = "ext-authz"
 const userExtension, passwordExtension = "user", "password"
 
 // appendsKey is the call's metadata by which Envoy's configuration promises that Envoy appends to X-Forwarded-For.
-// It is no context extension, because older nodes refuse those that they do not know.
+// It is no context extension, because nodes refuse those that they do not know.
 const appendsKey = "rlserver-envoy-appends"
 
 // authzService describes the service of Envoy's ext_authz filter to gRPC.

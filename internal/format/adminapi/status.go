@@ -66,7 +66,7 @@ type Node struct {
 	Slots    int64  `json:"slots"`
 	Serves   bool   `json:"serves"` // it is a member that is alive and holds a lease
 
-	Figures *Figures `json:"figures,omitempty"` // nil if the node did not report, or is too old to
+	Figures *Figures `json:"figures,omitempty"` // nil if the node did not report
 }
 
 // Figures is what a node reports about itself.
