@@ -60,7 +60,7 @@ func (a *testRequests) Answered(i int, answer []byte, err error) {
 	a.answers[i] = string(answer)
 	if err != nil {
 		a.answers[i] = "unknown"
-		if errors.Is(err, ErrNotAsked) {
+		if errors.Is(err, errNotAsked) {
 			a.answers[i] = "not executed"
 		}
 		if owner.CodeOf(err) == owner.TryAgain {

@@ -7,7 +7,7 @@ func nodeListCommand() Command {
 		Name: "rl.node.list", Aliases: []string{"rl.nodelist"}, Group: GroupNodes, Since: "0.1.0",
 		Summary:    "Lists the nodes of the cluster, sorted by name.",
 		Complexity: "O(n) in the members",
-		Flags:      FlagReadOnly | FlagLoading, Keys: noKeys(), Category: sharedCategory("rl.node.list"),
+		Flags:      flagReadOnly | flagLoading, Keys: noKeys(), Category: sharedCategory("rl.node.list"),
 		Reply: "an array with one map for each node",
 		Help: []string{
 			"`name` and `id` identify the node. `addr` is its Redis address, and `bus_addr` its bus address.",
@@ -60,8 +60,8 @@ func nodeChangeCommand(verb string, change NodeChange, summary string, help ...s
 		Name: "rl.node." + verb, Aliases: []string{"rl.node" + verb}, Group: GroupNodes, Since: "0.1.0",
 		Summary:    summary,
 		Complexity: "O(n) in the member's slots, plus a Raft commit",
-		Flags:      FlagWrite, Keys: noKeys(), Category: sharedCategory("rl.node." + verb),
-		Args:  []Arg{{Name: "name", Type: TypeString}},
+		Flags:      flagWrite, Keys: noKeys(), Category: sharedCategory("rl.node." + verb),
+		Args:  []Arg{{Name: "name", Type: typeString}},
 		Reply: "OK",
 		Help:  help,
 		Run: func(c *Call) error {

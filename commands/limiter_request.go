@@ -40,18 +40,18 @@ func newForm(fields decide.FieldSet, more ...*decide.Field) *form {
 // declare returns the arguments for Command.Args.
 func (f *form) declare() (args []Arg) {
 	for _, field := range slices.Concat(f.args, f.options) {
-		arg := Arg{Name: cmp.Or(field.Value, strings.ToLower(field.Word)), Type: TypeString, Multiple: field.Attrs}
+		arg := Arg{Name: cmp.Or(field.Value, strings.ToLower(field.Word)), Type: typeString, Multiple: field.Attrs}
 		arg.Optional = field.Place == decide.Option || field.Place == decide.Optional
 		if field.Place == decide.Option {
 			arg.Token = field.Word
 		}
 		switch {
 		case field.Place == decide.Key:
-			arg.Type = TypeKey
+			arg.Type = typeKey
 		case field.Number != nil:
-			arg.Type = TypeInteger
+			arg.Type = typeInteger
 		case field.Flag != nil:
-			arg.Type = TypeToken
+			arg.Type = typeToken
 		}
 		args = append(args, arg)
 	}

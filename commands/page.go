@@ -24,9 +24,9 @@ const cursorMark = "@"
 
 func pageArgs() []Arg {
 	return []Arg{
-		{Name: "cursor", Type: TypeString, Token: "CURSOR", Optional: true},
-		{Name: "pattern", Type: TypePattern, Token: "MATCH", Optional: true},
-		{Name: "count", Type: TypeInteger, Token: "COUNT", Optional: true},
+		{Name: "cursor", Type: typeString, Token: "CURSOR", Optional: true},
+		{Name: "pattern", Type: typePattern, Token: "MATCH", Optional: true},
+		{Name: "count", Type: typeInteger, Token: "COUNT", Optional: true},
 	}
 }
 

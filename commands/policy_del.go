@@ -7,8 +7,8 @@ func policyDelCommand() Command {
 		Name: "rl.policy.del", Aliases: []string{"rl.policydel"}, Group: GroupPolicies, Since: "0.1.0",
 		Summary:    "Deletes a policy.",
 		Complexity: "O(log n) in the policies, plus a Raft commit",
-		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.policy.del"),
-		Args:  []Arg{{Name: "name", Type: TypeKey}, ifVersionArg()},
+		Flags:      flagWrite | flagNames, Keys: oneKey(), Category: sharedCategory("rl.policy.del"),
+		Args:  []Arg{{Name: "name", Type: typeKey}, ifVersionArg()},
 		Reply: "1, or 0 if the policy did not exist",
 		Help: []string{
 			"IFVERSION deletes the policy only if its current version is `version`.",

@@ -12,8 +12,8 @@ func policyGetCommand() Command {
 		Name: "rl.policy.get", Aliases: []string{"rl.policyget"}, Group: GroupPolicies, Since: "0.1.0",
 		Summary:    "Shows a policy as this node knows it.",
 		Complexity: "O(log n) in the policies",
-		Flags:      FlagReadOnly | FlagFast | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.policy.get"),
-		Args:  []Arg{{Name: "name", Type: TypeKey}, {Name: "brief", Type: TypeToken, Token: "BRIEF", Optional: true}},
+		Flags:      flagReadOnly | flagFast | flagNames, Keys: oneKey(), Category: sharedCategory("rl.policy.get"),
+		Args:  []Arg{{Name: "name", Type: typeKey}, {Name: "brief", Type: typeToken, Token: "BRIEF", Optional: true}},
 		Reply: "a map, or null if the policy does not exist",
 		Help: []string{
 			"The map always has `name` and `version`. It also has each option that differs from its default, named " +

@@ -5,7 +5,7 @@ func policyListCommand() Command {
 		Name: "rl.policy.list", Aliases: []string{"rl.policylist"}, Group: GroupPolicies, Since: "0.1.0",
 		Summary:    "Lists one page of policies, sorted by name.",
 		Complexity: "O(count) per call",
-		Flags:      FlagReadOnly, Keys: noKeys(), Category: sharedCategory("rl.policy.list"),
+		Flags:      flagReadOnly, Keys: noKeys(), Category: sharedCategory("rl.policy.list"),
 		Args:  pageArgs(),
 		Reply: "the array [next cursor, policies]. Each policy has the format of RL.POLICY.GET",
 		Help:  pageHelp(),

@@ -13,7 +13,7 @@ func policySetCommand() Command {
 		Name: "rl.policy.set", Aliases: []string{"rl.policyset"}, Group: GroupPolicies, Since: "0.1.0",
 		Summary:    "Creates a policy, or replaces it completely.",
 		Complexity: "O(log n) in the policies, plus a Raft commit",
-		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.policy.set"),
+		Flags:      flagWrite | flagNames, Keys: oneKey(), Category: sharedCategory("rl.policy.set"),
 		Args:  policySetArgs(),
 		Reply: "the policy's version, which changes only if the content changes",
 		Help:  policySetHelp(),
@@ -34,12 +34,12 @@ func policySetCommand() Command {
 }
 
 func policySetArgs() []Arg {
-	args := []Arg{{Name: "name", Type: TypeKey}}
+	args := []Arg{{Name: "name", Type: typeKey}}
 	for _, word := range policy.Words() {
-		arg := Arg{Name: strings.ToLower(word.Name), Type: TypeString, Token: word.Name, Optional: true, Multiple: word.Repeat}
+		arg := Arg{Name: strings.ToLower(word.Name), Type: typeString, Token: word.Name, Optional: true, Multiple: word.Repeat}
 		switch word.Values {
 		case 0:
-			arg.Type = TypeToken
+			arg.Type = typeToken
 		case 2:
 			arg.Name = "name pattern"
 		}
@@ -49,7 +49,7 @@ func policySetArgs() []Arg {
 }
 
 func ifVersionArg() Arg {
-	return Arg{Name: "version", Type: TypeInteger, Token: "IFVERSION", Optional: true}
+	return Arg{Name: "version", Type: typeInteger, Token: "IFVERSION", Optional: true}
 }
 
 func policySetHelp() []string {

@@ -10,8 +10,8 @@ func recordDelCommand() Command {
 		Name: "rl.client.del", Aliases: []string{"rl.clientdel"}, Group: groupRecords, Since: "0.3.0",
 		Summary:    "Deletes a client's record, and so revokes its API keys.",
 		Complexity: "O(log n) in the records, plus a Raft commit",
-		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.client.del"),
-		Args:  []Arg{{Name: "name", Type: TypeKey}, ifVersionArg()},
+		Flags:      flagWrite | flagNames, Keys: oneKey(), Category: sharedCategory("rl.client.del"),
+		Args:  []Arg{{Name: "name", Type: typeKey}, ifVersionArg()},
 		Reply: "1, or 0 if the client had no record",
 		Help: []string{
 			"IFVERSION deletes the record only if its current version is `version`.",

@@ -12,8 +12,8 @@ func recordGetCommand() Command {
 		Name: "rl.client.get", Aliases: []string{"rl.clientget"}, Group: groupRecords, Since: "0.3.0",
 		Summary:    "Shows a client's record as this node knows it.",
 		Complexity: "O(log n) in the records",
-		Flags:      FlagReadOnly | FlagFast | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.client.get"),
-		Args:  []Arg{{Name: "name", Type: TypeKey}},
+		Flags:      flagReadOnly | flagFast | flagNames, Keys: oneKey(), Category: sharedCategory("rl.client.get"),
+		Args:  []Arg{{Name: "name", Type: typeKey}},
 		Reply: "a map, or null if the client has no record",
 		Help: []string{
 			"The map always has `name` and `version`. The fields `tier`, `attr`, `api_key_hash`, `anchor` (the " +

@@ -7,11 +7,11 @@ func grantCommand() Command {
 		Name: "rl.grant", Group: groupRecords, Since: "0.3.0",
 		Summary:    "Raises a client's limit in one policy by `units`, until the current window ends.",
 		Complexity: "O(log n) in the grants, plus a Raft commit",
-		Flags:      FlagWrite | FlagNames, Keys: oneKey(), Category: sharedCategory("rl.grant"),
+		Flags:      flagWrite | flagNames, Keys: oneKey(), Category: sharedCategory("rl.grant"),
 		Args: []Arg{
-			{Name: "client", Type: TypeKey},
-			{Name: "units", Type: TypeInteger},
-			{Name: "name", Type: TypeString, Token: "POLICY"},
+			{Name: "client", Type: typeKey},
+			{Name: "units", Type: typeInteger},
+			{Name: "name", Type: typeString, Token: "POLICY"},
 		},
 		Reply: "two numbers. The first is the size of the client's previous grant, or 0 if there was none. The " +
 			"second is the window's end in Unix milliseconds",

@@ -54,10 +54,10 @@ func (c *Call) documentArg(a *Arg) {
 	if a.Multiple {
 		flags = append(flags, "multiple")
 	}
-	w.Map(2 + int(bit(a.Type == TypeKey)+bit(a.Token != "")+bit(len(flags) > 0)+bit(len(a.Choices) > 0)))
+	w.Map(2 + int(bit(a.Type == typeKey)+bit(a.Token != "")+bit(len(flags) > 0)+bit(len(a.Choices) > 0)))
 	c.field("name").BulkString(a.Name)
 	c.field("type").BulkString(string(a.Type))
-	if a.Type == TypeKey {
+	if a.Type == typeKey {
 		c.field("key_spec_index").Int(0)
 	}
 	if a.Token != "" {
@@ -70,7 +70,7 @@ func (c *Call) documentArg(a *Arg) {
 	if len(a.Choices) > 0 {
 		c.field("arguments").Array(len(a.Choices))
 		for _, choice := range a.Choices {
-			c.documentArg(&Arg{Name: strings.ToLower(choice), Type: TypeToken, Token: choice})
+			c.documentArg(&Arg{Name: strings.ToLower(choice), Type: typeToken, Token: choice})
 		}
 	}
 }

@@ -12,8 +12,8 @@ type LatencyEvent string
 
 // The latency events. The first two have the same names in Redis.
 const (
-	LatencyCommand     LatencyEvent = "command"      // a command without FlagFast
-	LatencyFastCommand LatencyEvent = "fast-command" // a command with FlagFast, or a batch of decisions
+	LatencyCommand     LatencyEvent = "command"      // a command without flagFast
+	LatencyFastCommand LatencyEvent = "fast-command" // a command with flagFast, or a batch of decisions
 	LatencySweep       LatencyEvent = "sweep"        // a step of the sweeper, which deletes idle full buckets
 	LatencyEviction    LatencyEvent = "eviction"     // a step of the sweeper in which buckets were evicted
 )

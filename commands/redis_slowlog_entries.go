@@ -43,7 +43,7 @@ func (l *slowlog) record(c *Call, duration int64) {
 	peer := c.S.Info()
 	e := slowEntry{at: c.Now, duration: duration, addr: peer.RemoteAddr, name: peer.Name}
 	switch {
-	case c.entry.Flags&FlagSecret != 0:
+	case c.entry.Flags&flagSecret != 0:
 		e.args = []string{c.entry.fullName, redactedArg}
 	case c.entry.group.native():
 		e.args = shortened(withoutAPIKeys(c.Args))

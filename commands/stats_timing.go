@@ -6,7 +6,7 @@ import (
 	"github.com/rlserver/rlserver/resp"
 )
 
-// Commands without FlagFast are timed on every call. Reading the clock is too expensive for
+// Commands without flagFast are timed on every call. Reading the clock is too expensive for
 // decisions and other fast commands, so only a sample of them is timed. In addition, each batch of
 // decisions is timed once, just before its replies are sent.
 
@@ -69,7 +69,7 @@ func (c *Call) timed(e *entry) error {
 	err := e.Run(c)
 	took := max(c.d.node.Clock()-started, 0)
 	e.stats.times.add(took)
-	if e.Flags&FlagFast != 0 {
+	if e.Flags&flagFast != 0 {
 		c.d.latency.record(LatencyFastCommand, c.Now, took)
 		return err
 	}

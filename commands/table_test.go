@@ -36,8 +36,8 @@ func TestRecordsAreComplete(t *testing.T) {
 			"unknown group":                        !isSub && !slices.Contains(groups, c.Group),
 			"nothing to run":                       c.Run == nil && len(c.Sub) == 0,
 			"no reply":                             c.Run != nil && c.Reply == "",
-			"reads and writes":                     c.Flags&FlagWrite != 0 && c.Flags&FlagReadOnly != 0,
-			"writes, but has a read-only category": c.Flags&FlagWrite != 0 && (c.Category == acl.CategoryRead || c.Category == acl.CategoryConnection),
+			"reads and writes":                     c.Flags&flagWrite != 0 && c.Flags&flagReadOnly != 0,
+			"writes, but has a read-only category": c.Flags&flagWrite != 0 && (c.Category == acl.CategoryRead || c.Category == acl.CategoryConnection),
 			"nested subcommands":                   isSub && len(c.Sub) > 0,
 			"a container with keys":                c.Run == nil && c.Keys.First != 0,
 		} {
@@ -55,7 +55,7 @@ func TestKeysAreArguments(t *testing.T) {
 		words := 1 + strings.Count(full, "|")
 		first, last := 0, 0
 		for i, a := range c.Args {
-			if a.Type != TypeKey {
+			if a.Type != typeKey {
 				continue
 			}
 			if first == 0 {
@@ -103,12 +103,12 @@ func TestNamesAreFound(t *testing.T) {
 }
 
 func TestArity(t *testing.T) {
-	arg := Arg{Name: "a", Type: TypeString}
-	optional := Arg{Name: "o", Type: TypeString, Optional: true}
-	many := Arg{Name: "m", Type: TypeString, Multiple: true}
-	token := Arg{Name: "t", Type: TypeToken, Token: "T"}
-	option := Arg{Name: "x", Type: TypeInteger, Token: "X"}
-	choice := Arg{Name: "c", Type: TypeOneOf, Token: "C", Choices: []string{"A", "B"}}
+	arg := Arg{Name: "a", Type: typeString}
+	optional := Arg{Name: "o", Type: typeString, Optional: true}
+	many := Arg{Name: "m", Type: typeString, Multiple: true}
+	token := Arg{Name: "t", Type: typeToken, Token: "T"}
+	option := Arg{Name: "x", Type: typeInteger, Token: "X"}
+	choice := Arg{Name: "c", Type: typeOneOf, Token: "C", Choices: []string{"A", "B"}}
 	for _, test := range []struct {
 		args   []Arg
 		arity  int
@@ -121,7 +121,7 @@ func TestArity(t *testing.T) {
 		{[]Arg{arg, token}, 3, "P a T"},
 		{[]Arg{option}, 3, "P X x"},
 		{[]Arg{choice}, 3, "P C A|B"},
-		{[]Arg{arg, {Name: "o", Type: TypeString, Token: "O", Optional: true, Multiple: true}}, -2, "P a [O o [O o ...]]"},
+		{[]Arg{arg, {Name: "o", Type: typeString, Token: "O", Optional: true, Multiple: true}}, -2, "P a [O o [O o ...]]"},
 	} {
 		c := Command{Name: "p", Args: test.args, Run: func(*Call) error { return nil }}
 		if got := c.arity(1); got != test.arity {

@@ -6,8 +6,8 @@ import "errors"
 // later requests have already received their start times.
 var ErrRefundLeaky = errors.New("leaky-bucket cannot refund: later turns are already promised")
 
-// ErrRefundConcurrency is returned for a refund to a concurrency limit.
-var ErrRefundConcurrency = errors.New("concurrency cannot refund: release the units with ID and END")
+// errRefundConcurrency is returned for a refund to a concurrency limit.
+var errRefundConcurrency = errors.New("concurrency cannot refund: release the units with ID and END")
 
 // never is the WaitMS of a request whose cost exceeds the capacity.
 const never = -1
@@ -132,11 +132,11 @@ func converted(stored, spec Spec, b Bucket, now int64) Bucket {
 //
 // A sliding-log refunds its newest units first. The window algorithms refund only units of the
 // current window. Nothing changes if the bucket is full or n <= 0. For a leaky-bucket, Refund
-// returns ErrRefundLeaky, and for Concurrency ErrRefundConcurrency. It returns no units that a pause withholds.
+// returns ErrRefundLeaky, and for Concurrency errRefundConcurrency. It returns no units that a pause withholds.
 func Refund(spec Spec, b *Bucket, now, n int64) (refunded, remaining int64, err error) {
 	algo := &algorithms[spec.Algorithm]
 	if spec.Algorithm == Concurrency {
-		return 0, Remaining(spec, b, now), ErrRefundConcurrency
+		return 0, Remaining(spec, b, now), errRefundConcurrency
 	}
 	if !spec.Algorithm.Refunds() {
 		return 0, Remaining(spec, b, now), ErrRefundLeaky

@@ -279,14 +279,14 @@ func TestListsInFiles(t *testing.T) {
 	}
 
 	file := "policies:\n"
-	for i := range MaxListed/MaxCombinations + 1 {
+	for i := range maxListed/MaxCombinations + 1 {
 		file += fmt.Sprintf("- {name: p%d, limit: 0, client: %s, tier: %s}\n", i, values(1000), values(100))
 	}
 	if _, _, err := CheckSet(strings.NewReader(file), limit.DefaultBounds()); err == nil || !strings.Contains(err.Error(), `(line 12): policy "p10" has 100000 combinations`) {
-		t.Errorf("more than MaxListed: %v", err)
+		t.Errorf("more than maxListed: %v", err)
 	}
 	v := policies(t, "p TIER a TIER b")
-	v.listed = MaxListed
+	v.listed = maxListed
 	if v.Check(mustRead(t, "p TIER c TIER d"+rate)) != nil || v.Check(mustRead(t, "q"+rate)) != nil || v.Check(mustRead(t, "q TIER c TIER d"+rate)) == nil {
 		t.Error("a full view must refuse only further combinations")
 	}

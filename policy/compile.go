@@ -15,15 +15,15 @@ import (
 const (
 	MaxName     = 128 // bytes of a policy's name
 	MaxValue    = 512 // bytes of a client, a tier or the pattern of an attribute
-	MaxEndpoint = 512 // bytes of an endpoint's pattern
-	MaxSegments = 32  // path segments of an endpoint's pattern
-	MaxAttrs    = 16  // different names in a policy's Attrs, and also in its Per
+	maxEndpoint = 512 // bytes of an endpoint's pattern
+	maxSegments = 32  // path segments of an endpoint's pattern
+	maxAttrs    = 16  // different names in a policy's Attrs, and also in its Per
 	MaxAttrName = 64  // bytes of an attribute's name
 	MaxScope    = 64  // bytes of a scope's name
 	MaxPriority = 1_000_000_000
 
 	MaxCombinations = 100_000   // ways to choose one value from each list of a policy
-	MaxListed       = 1_000_000 // combinations of all policies in a View that have a list
+	maxListed       = 1_000_000 // combinations of all policies in a View that have a list
 )
 
 // maxRefillAfterLoss is the longest refill time, in nanoseconds, that ONLOSS empty accepts without
@@ -129,8 +129,8 @@ func compilePer(r *Rule) error {
 }
 
 func checkAttrNames(word string, names []string) error {
-	if len(names) > MaxAttrs {
-		return invalidf(word, "may name at most %d attributes, got %d", MaxAttrs, len(names))
+	if len(names) > maxAttrs {
+		return invalidf(word, "may name at most %d attributes, got %d", maxAttrs, len(names))
 	}
 	for i, name := range names {
 		if err := checkAttrName(word, name); err != nil {
@@ -241,7 +241,7 @@ func spellingOfName(word, name string) string {
 }
 
 // Check returns an *Error if adding r would give the view more than ScopeLimit scopes, or its lists more
-// than MaxListed combinations. Exemptions and prices do not count as scopes. It also fails if r disagrees with the
+// than maxListed combinations. Exemptions and prices do not count as scopes. It also fails if r disagrees with the
 // policies whose buckets it would share.
 func (v *View) Check(r *Rule) error {
 	return cmp.Or(v.checkRoom(r), r.checkSharing(v.sharer(r.BucketName(), r.Name)), v.checkFairBursts(r))
@@ -261,11 +261,11 @@ func (v *View) checkRoom(r *Rule) error {
 	return cmp.Or(r.checkScope(v.scopeSizes, old), r.checkListed(listed))
 }
 
-// checkListed returns an *Error if r exceeds MaxListed, given the listed combinations of the other policies.
+// checkListed returns an *Error if r exceeds maxListed, given the listed combinations of the other policies.
 func (r *Rule) checkListed(listed int) error {
-	if own := r.listedCombinations(); listed+own > MaxListed {
+	if own := r.listedCombinations(); listed+own > maxListed {
 		return invalidf("policy", "%s has %d combinations of values, and the other policies with lists have %d; at most %d are allowed together",
-			quote(r.Name), own, listed, MaxListed)
+			quote(r.Name), own, listed, maxListed)
 	}
 	return nil
 }

@@ -129,7 +129,7 @@ func wordTexts(word Word, p *Policy) (all []string) {
 }
 
 // maxShown limits the occurrences of one option in a change. It suffices for any policy without a list.
-const maxShown = MaxAttrs
+const maxShown = maxAttrs
 
 func abbreviate(texts []string) string {
 	if len(texts) > maxShown {

@@ -35,7 +35,7 @@ func isPartial(segment string) bool {
 // parsePattern parses the value of an ENDPOINT option. Errors have type *Error.
 func parsePattern(text string) (*pattern, error) {
 	const word = "ENDPOINT"
-	if err := checkText(word, text, 1, MaxEndpoint); err != nil {
+	if err := checkText(word, text, 1, maxEndpoint); err != nil {
 		return nil, err
 	}
 	p := &pattern{path: text}
@@ -49,8 +49,8 @@ func parsePattern(text string) (*pattern, error) {
 		return nil, invalidf(word, "must have a path that begins with / and has no spaces, ? or #; got %s", quote(text))
 	}
 	segments := strings.Split(p.path[1:], "/")
-	if len(segments) > MaxSegments {
-		return nil, invalidf(word, "must have at most %d segments, got %d", MaxSegments, len(segments))
+	if len(segments) > maxSegments {
+		return nil, invalidf(word, "must have at most %d segments, got %d", maxSegments, len(segments))
 	}
 	p.literals = len(segments)
 	for i, segment := range segments {

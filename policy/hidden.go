@@ -79,7 +79,7 @@ func (c *combination) leastRequest(now int64) *Request {
 		req.Client = []byte(client.text)
 	}
 	const anyRest = "/" + anySegments
-	tooDeep := strings.Repeat("/"+unnamed, MaxSegments+1) // only ** matches it
+	tooDeep := strings.Repeat("/"+unnamed, maxSegments+1) // only ** matches it
 	req.Endpoint = []byte(strings.Replace(cmp.Or(string(req.Endpoint), anyRest), anyRest, tooDeep, 1))
 	if req.Tier == nil && c.rule.CountsBy(attrTier) {
 		req.Tier = []byte(unnamed)

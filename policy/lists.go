@@ -85,8 +85,8 @@ func compileAttrs(r *Rule) error {
 		slice.Check()
 		byName[attr.Name] = append(byName[attr.Name], attr.Pattern)
 	}
-	if len(byName) > MaxAttrs {
-		return invalidf("ATTR", "may be given at most %d times with different names, got %d", MaxAttrs, len(byName))
+	if len(byName) > maxAttrs {
+		return invalidf("ATTR", "may be given at most %d times with different names, got %d", maxAttrs, len(byName))
 	}
 	r.Attrs = nil
 	for _, name := range sortedNames(byName) {
@@ -153,7 +153,7 @@ func (r *Rule) countCombinations() int {
 	return n
 }
 
-// listedCombinations returns what the rule counts towards MaxListed.
+// listedCombinations returns what the rule counts towards maxListed.
 func (r *Rule) listedCombinations() int {
 	if n := max(r.countCombinations(), r.ranges.Len()); n > 1 {
 		return n - r.longRanges()

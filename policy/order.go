@@ -35,7 +35,7 @@ func (c *combination) specificity(b []byte) []byte {
 	b = append(b, rank(c.on(attrClient) != nil))
 	b = c.endpoint.appendRanks(b)
 	exact, globs := c.countAttrs()
-	b = append(b, rank(c.on(attrTier) != nil), byte(MaxAttrs-exact), byte(MaxAttrs-globs))
+	b = append(b, rank(c.on(attrTier) != nil), byte(maxAttrs-exact), byte(maxAttrs-globs))
 	return append(b, c.rule.Name...)
 }
 
@@ -77,7 +77,7 @@ func (p *pattern) appendRanks(b []byte) []byte {
 		case segment == oneSegment:
 			b = append(b, oneRank)
 		case isPartial(segment):
-			b = binary.BigEndian.AppendUint16(append(b, partialRank), uint16(MaxEndpoint-len(segment)))
+			b = binary.BigEndian.AppendUint16(append(b, partialRank), uint16(maxEndpoint-len(segment)))
 		default:
 			b = append(b, literalRank)
 		}

@@ -56,7 +56,7 @@ func TestKeyHash(t *testing.T) {
 
 func TestInvalidRecordChanges(t *testing.T) {
 	manyAttrs, manyKeys := map[string]string{}, []KeyHash{}
-	for i := range MaxAttrs {
+	for i := range maxAttrs {
 		manyAttrs[fmt.Sprint("a", i)] = "x"
 	}
 	for i := range MaxRecordKeys {

@@ -203,7 +203,7 @@ func attrWord() Word {
 		Help: fmt.Sprintf("takes an attribute's name and a pattern. `ATTR plan trial*` restricts the policy to "+
 			"requests whose attribute `plan` begins with `trial`. In a pattern, `*` matches any bytes, and `?` "+
 			"one byte. A pattern may also be an address range such as 192.0.2.0/24. A policy can name at most %d "+
-			"different attributes", MaxAttrs),
+			"different attributes", maxAttrs),
 		Set: func(p *Policy, values [][]byte) error {
 			p.Attrs = append(p.Attrs, Attr{Name: string(values[0]), Pattern: string(values[1])})
 			return nil

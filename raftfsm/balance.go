@@ -17,7 +17,7 @@ const (
 // never replaced by the temporary pause after a manual slot move (BalanceRests).
 type SetBalance struct{ To Balance }
 
-func (SetBalance) kind() Type               { return TypeSetBalance }
+func (SetBalance) kind() Type               { return typeSetBalance }
 func (c SetBalance) append(b []byte) []byte { return appendNumber(b, uint64(c.To)) }
 func readSetBalance(d *decoder) SetBalance  { return SetBalance{readBalance(d)} }
 

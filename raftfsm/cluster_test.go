@@ -280,7 +280,7 @@ func TestStandalone(t *testing.T) {
 			t.Errorf("the directory was opened twice: %v", err)
 		}
 		id, epoch, cluster := n.ID(), n.Epoch(), n.View().Cluster
-		if err := n.Snapshot(t.Context()); err != nil {
+		if err := n.snapshot(t.Context()); err != nil {
 			t.Error(err)
 		}
 		tn.mustSet("b", 6)

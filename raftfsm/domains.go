@@ -14,7 +14,7 @@ type DomainReplace struct {
 	Keep    bool                  // keep existing domains that are not in Domains
 }
 
-func (DomainReplace) kind() Type { return TypeDomainReplace }
+func (DomainReplace) kind() Type { return typeDomainReplace }
 func (c DomainReplace) append(b []byte) []byte {
 	return wire.AppendList(wire.AppendBool(b, c.Keep), c.Domains, appendDomain)
 }

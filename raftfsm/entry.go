@@ -16,28 +16,28 @@ type Type byte
 
 // Types of Raft log entries.
 const (
-	TypeFound         Type = 1 // sets the cluster id at bootstrap
-	TypeRegister      Type = 2 // records the start of a member
-	TypePolicySet     Type = 3
-	TypePolicyDelete  Type = 4
-	TypePolicyReplace Type = 5 // replaces many policies atomically
-	TypeNodeAdd       Type = 6 // lets a removed node rejoin
-	TypeNodeRemove    Type = 7
-	TypeAssign        Type = 8  // gives unowned slots an owner
-	TypeTakeOver      Type = 9  // marks a node as down and reassigns its slots
-	TypeMove          Type = 10 // completes a handover of slots to another node
-	TypeAbortMove     Type = 11
-	TypeNodeDrain     Type = 12 // sets whether a running node must hand over all its slots
-	TypeSetReplica    Type = 13 // names the node that holds the replica of some slots
-	TypeSetBalance    Type = 14 // sets the rebalancing mode
+	typeFound         Type = 1 // sets the cluster id at bootstrap
+	typeRegister      Type = 2 // records the start of a member
+	typePolicySet     Type = 3
+	typePolicyDelete  Type = 4
+	typePolicyReplace Type = 5 // replaces many policies atomically
+	typeNodeAdd       Type = 6 // lets a removed node rejoin
+	typeNodeRemove    Type = 7
+	typeAssign        Type = 8  // gives unowned slots an owner
+	typeTakeOver      Type = 9  // marks a node as down and reassigns its slots
+	typeMove          Type = 10 // completes a handover of slots to another node
+	typeAbortMove     Type = 11
+	typeNodeDrain     Type = 12 // sets whether a running node must hand over all its slots
+	typeSetReplica    Type = 13 // names the node that holds the replica of some slots
+	typeSetBalance    Type = 14 // sets the rebalancing mode
 
-	TypeUseReservations Type = 15 // records the first use of a feature of reservationLevel
-	TypeUseLevel        Type = 16 // records the first use of a higher feature level
-	TypeDomainReplace   Type = 17 // replaces the Envoy domains atomically
-	TypeNodeExpire      Type = 18 // deletes a member that is down, and lets it return
+	typeUseReservations Type = 15 // records the first use of a feature of reservationLevel
+	typeUseLevel        Type = 16 // records the first use of a higher feature level
+	typeDomainReplace   Type = 17 // replaces the Envoy domains atomically
+	typeNodeExpire      Type = 18 // deletes a member that is down, and lets it return
 
-	TypeRecordsChange Type = 19 // changes the records of clients atomically
-	TypeGrantSet      Type = 20
+	typeRecordsChange Type = 19 // changes the records of clients atomically
+	typeGrantSet      Type = 20
 	typeGrantsExpire  Type = 21 // deletes grants that have ended
 
 	typeCopiesReturned Type = 22
@@ -64,28 +64,28 @@ type kind struct {
 // kinds returns the descriptions of all entry types.
 func kinds() map[Type]kind {
 	return map[Type]kind{
-		TypeFound:         {"found", 1, readAs(readFound)},
-		TypeRegister:      {"register", 1, readAs(readRegister)},
-		TypePolicySet:     {"policy-set", 1, readAs(readPolicySet)},
-		TypePolicyDelete:  {"policy-delete", 1, readAs(readPolicyDelete)},
-		TypePolicyReplace: {"policy-replace", 1, readAs(readPolicyReplace)},
-		TypeNodeAdd:       {"node-add", 1, readAs(readNodeAdd)},
-		TypeNodeRemove:    {"node-remove", 1, readAs(readNodeRemove)},
-		TypeAssign:        {"assign", 2, readAs(readAssign)},
-		TypeTakeOver:      {"take-over", 2, readAs(readTakeOver)},
-		TypeMove:          {"move", 2, readAs(readMove)},
-		TypeNodeDrain:     {"node-drain", 2, readAs(readNodeDrain)},
-		TypeAbortMove:     {"abort-move", 2, readAs(readAbortMove)},
-		TypeSetReplica:    {"set-replica", 3, readAs(readSetReplica)},
-		TypeSetBalance:    {"set-balance", 3, readAs(readSetBalance)},
+		typeFound:         {"found", 1, readAs(readFound)},
+		typeRegister:      {"register", 1, readAs(readRegister)},
+		typePolicySet:     {"policy-set", 1, readAs(readPolicySet)},
+		typePolicyDelete:  {"policy-delete", 1, readAs(readPolicyDelete)},
+		typePolicyReplace: {"policy-replace", 1, readAs(readPolicyReplace)},
+		typeNodeAdd:       {"node-add", 1, readAs(readNodeAdd)},
+		typeNodeRemove:    {"node-remove", 1, readAs(readNodeRemove)},
+		typeAssign:        {"assign", 2, readAs(readAssign)},
+		typeTakeOver:      {"take-over", 2, readAs(readTakeOver)},
+		typeMove:          {"move", 2, readAs(readMove)},
+		typeNodeDrain:     {"node-drain", 2, readAs(readNodeDrain)},
+		typeAbortMove:     {"abort-move", 2, readAs(readAbortMove)},
+		typeSetReplica:    {"set-replica", 3, readAs(readSetReplica)},
+		typeSetBalance:    {"set-balance", 3, readAs(readSetBalance)},
 
-		TypeUseReservations: {"use-reservations", reservationLevel, readAs(readUseReservations)},
-		TypeUseLevel:        {"use-level", domainLevel, readAs(readUseLevel)},
-		TypeDomainReplace:   {"domain-replace", domainLevel, readAs(readDomainReplace)},
-		TypeNodeExpire:      {"node-expire", domainLevel, readAs(readNodeExpire)},
+		typeUseReservations: {"use-reservations", reservationLevel, readAs(readUseReservations)},
+		typeUseLevel:        {"use-level", domainLevel, readAs(readUseLevel)},
+		typeDomainReplace:   {"domain-replace", domainLevel, readAs(readDomainReplace)},
+		typeNodeExpire:      {"node-expire", domainLevel, readAs(readNodeExpire)},
 
-		TypeRecordsChange: {"records-change", callerLevel, readAs(readRecordsChange)},
-		TypeGrantSet:      {"grant-set", callerLevel, readAs(readGrantSet)},
+		typeRecordsChange: {"records-change", callerLevel, readAs(readRecordsChange)},
+		typeGrantSet:      {"grant-set", callerLevel, readAs(readGrantSet)},
 		typeGrantsExpire:  {"grants-expire", callerLevel, readAs(readGrantsExpire)},
 
 		typeCopiesReturned: {"copies-returned", gapLevel, readAs(readCopiesReturned)},
@@ -128,28 +128,28 @@ func Encode(id RequestID, c Command) []byte {
 	return c.append(append(b, id[:]...))
 }
 
-// UnknownEntryError reports a Raft log entry that cannot be decoded, because it is damaged or a
+// unknownEntryError reports a Raft log entry that cannot be decoded, because it is damaged or a
 // newer version wrote it. A node that finds such an entry in its log must stop.
-type UnknownEntryError struct {
+type unknownEntryError struct {
 	Type    Type
 	Version byte
 	Err     error // the decoding error; nil if the entry type is unknown
 }
 
-func (e *UnknownEntryError) Error() string {
+func (e *unknownEntryError) Error() string {
 	if e.Err == nil {
 		return fmt.Sprintf("a Raft log entry has type %d, which this version does not know: upgrade this node", e.Type)
 	}
 	return fmt.Sprintf("a Raft log entry (type %d, version %d) cannot be read: %v", e.Type, e.Version, e.Err)
 }
 
-func (e *UnknownEntryError) Unwrap() error { return e.Err }
+func (e *unknownEntryError) Unwrap() error { return e.Err }
 
-// Decode parses a Raft log entry. Every error is an *UnknownEntryError.
+// Decode parses a Raft log entry. Every error is an *unknownEntryError.
 func Decode(entry []byte) (RequestID, Command, error) {
 	var id RequestID
 	if len(entry) < entryHeaderSize {
-		e := &UnknownEntryError{Err: wire.ErrShort}
+		e := &unknownEntryError{Err: wire.ErrShort}
 		if len(entry) > 1 {
 			e.Type, e.Version = Type(entry[0]), entry[1]
 		}
@@ -159,15 +159,15 @@ func Decode(entry []byte) (RequestID, Command, error) {
 	copy(id[:], entry[2:])
 	k, known := kinds()[t]
 	if !known {
-		return id, nil, &UnknownEntryError{Type: t, Version: version}
+		return id, nil, &unknownEntryError{Type: t, Version: version}
 	}
 	if version != entryVersion {
-		return id, nil, &UnknownEntryError{t, version, fmt.Errorf("version %d is unknown", version)}
+		return id, nil, &unknownEntryError{t, version, fmt.Errorf("version %d is unknown", version)}
 	}
 	d := newDecoder(entry[entryHeaderSize:])
 	command := k.read(d)
 	if err := d.End(); err != nil {
-		return id, nil, &UnknownEntryError{t, version, err}
+		return id, nil, &unknownEntryError{t, version, err}
 	}
 	return id, command, nil
 }
@@ -178,32 +178,32 @@ type Result struct {
 	Index   uint64  // Raft log index of the entry
 	Version uint64  // resulting policy version, record version, slot version or member epoch; see also GrantSet
 	Existed bool    // the command found something to delete or assign
-	Refusal Refusal // any value but Done means that nothing changed
-	Want    uint64  // for RefusedVersion: the policy version that the command required
-	Have    uint64  // for RefusedVersion: the actual policy version
-	Reason  string  // for RefusedReason: a message for people; its wording may differ between releases
+	Refusal Refusal // any value but notRefused means that nothing changed
+	Want    uint64  // for refusedVersion: the policy version that the command required
+	Have    uint64  // for refusedVersion: the actual policy version
+	Reason  string  // for refusedReason: a message for people; its wording may differ between releases
 }
 
 // Refusal indicates whether and why the FSM refused a command.
 type Refusal byte
 
-// Values of Refusal. Done means that the command was applied.
+// Values of Refusal. notRefused means that the command was applied.
 const (
-	Done           Refusal = 0
-	RefusedVersion Refusal = 1 // the policy does not have the required version
-	RefusedReason  Refusal = 2 // any other cause, described in Result.Reason
+	notRefused     Refusal = 0
+	refusedVersion Refusal = 1 // the policy does not have the required version
+	refusedReason  Refusal = 2 // any other cause, described in Result.Reason
 )
 
 func refuse(format string, args ...any) Result {
-	return Result{Refusal: RefusedReason, Reason: fmt.Sprintf(format, args...)}
+	return Result{Refusal: refusedReason, Reason: fmt.Sprintf(format, args...)}
 }
 
-// err returns the refusal as a *policy.VersionError or a *RefusedError, or nil for Done.
+// err returns the refusal as a *policy.VersionError or a *RefusedError, or nil for notRefused.
 func (r *Result) err() error {
 	switch r.Refusal {
-	case RefusedVersion:
+	case refusedVersion:
 		return &policy.VersionError{Want: r.Want, Have: r.Have}
-	case RefusedReason:
+	case refusedReason:
 		return &RefusedError{r.Reason}
 	default:
 		return nil
@@ -219,7 +219,7 @@ func (r *Result) Append(b []byte) []byte {
 
 func readResult(d *decoder) (r Result) {
 	r.Index, r.Version = d.Uvarint(), d.Uvarint()
-	if r.Refusal = Refusal(d.Byte()); r.Refusal > RefusedReason {
+	if r.Refusal = Refusal(d.Byte()); r.Refusal > refusedReason {
 		d.Fail(fmt.Errorf("refusal %d is unknown", r.Refusal))
 	}
 	r.Existed = d.bool()
@@ -228,8 +228,8 @@ func readResult(d *decoder) (r Result) {
 	return r
 }
 
-// ParseResult decodes the output of Result.Append.
-func ParseResult(b []byte) (Result, error) {
+// parseResult decodes the output of Result.Append.
+func parseResult(b []byte) (Result, error) {
 	d := newDecoder(b)
 	r := readResult(d)
 	return r, d.End()

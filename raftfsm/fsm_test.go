@@ -21,7 +21,7 @@ func TestPolicies(t *testing.T) {
 	m := newMachine(t)
 	one, seven := uint64(1), uint64(7)
 	a := rule(t, "a", `"limit": 1, "window": "1s"`)
-	if r := m.do(PolicySet{a, &seven}); r.Refusal != RefusedVersion || r.Want != 7 || r.Have != 0 {
+	if r := m.do(PolicySet{a, &seven}); r.Refusal != refusedVersion || r.Want != 7 || r.Have != 0 {
 		t.Errorf("%+v", r)
 	}
 	if r := m.must(PolicySet{a, new(uint64)}); r.Version != 2 {
@@ -31,13 +31,13 @@ func TestPolicies(t *testing.T) {
 	if r := m.must(PolicySet{a, nil}); r.Version != 2 || r.Index != 3 {
 		t.Errorf("%+v", r)
 	}
-	if r := m.do(PolicySet{rule(t, "a", `"limit": 2, "window": "1s"`), &one}); r.Refusal != RefusedVersion || r.Have != 2 {
+	if r := m.do(PolicySet{rule(t, "a", `"limit": 2, "window": "1s"`), &one}); r.Refusal != refusedVersion || r.Have != 2 {
 		t.Errorf("%+v", r)
 	}
 	if r := m.must(PolicySet{rule(t, "a", `"limit": 2, "window": "1s"`), nil}); r.Version != 5 || m.View().Policies.Get("a").Limit != 2 {
 		t.Errorf("%+v", r)
 	}
-	if r := m.do(PolicyDelete{"a", &one}); r.Refusal != RefusedVersion {
+	if r := m.do(PolicyDelete{"a", &one}); r.Refusal != refusedVersion {
 		t.Errorf("%+v", r)
 	}
 	if r := m.must(PolicyDelete{"a", nil}); !r.Existed || m.View().Policies.Len() != 0 {
@@ -72,7 +72,7 @@ func TestPolicyReplace(t *testing.T) {
 	for i := range policy.MaxScopes + 1 {
 		many = append(many, rule(t, fmt.Sprintf("p%02d", i), fmt.Sprintf(`"limit": 1, "window": "1s", "scope": "s%d"`, i)))
 	}
-	if r := m.do(PolicyReplace{many, false}); r.Refusal != RefusedReason || r.Reason != scopesRefusal {
+	if r := m.do(PolicyReplace{many, false}); r.Refusal != refusedReason || r.Reason != scopesRefusal {
 		t.Errorf("%+v", r)
 	}
 	if got := fmt.Sprint(names()); got != "[new@3 same@2]" {
@@ -123,8 +123,8 @@ func TestPoliciesThatWouldBeRefusedNow(t *testing.T) {
 
 func TestMembers(t *testing.T) {
 	m := newMachine(t)
-	m.must(Found{nodeID(9)})
-	if r := m.do(Found{nodeID(8)}); r.Refusal != RefusedReason || m.View().Cluster != nodeID(9) {
+	m.must(found{nodeID(9)})
+	if r := m.do(found{nodeID(8)}); r.Refusal != refusedReason || m.View().Cluster != nodeID(9) {
 		t.Errorf("%+v", r)
 	}
 	member := func(n int, name string) Register {
@@ -138,7 +138,7 @@ func TestMembers(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	m.must(member(3, "n3"))
-	if r := m.do(member(4, "n1")); r.Refusal != RefusedReason || !strings.HasPrefix(r.Reason, "the name n1 belongs to node "+nodeID(1)) {
+	if r := m.do(member(4, "n1")); r.Refusal != refusedReason || !strings.HasPrefix(r.Reason, "the name n1 belongs to node "+nodeID(1)) {
 		t.Errorf("%+v", r)
 	}
 	v := m.View()
@@ -155,14 +155,14 @@ func TestMembers(t *testing.T) {
 	if _, still := m.View().Named("n1"); still {
 		t.Error("the old name is still there")
 	}
-	if r := m.do(NodeRemove{nodeID(1)}); r.Refusal != RefusedReason || !strings.Contains(r.Reason, "is a voter") {
+	if r := m.do(nodeRemove{nodeID(1)}); r.Refusal != refusedReason || !strings.Contains(r.Reason, "is a voter") {
 		t.Errorf("%+v", r)
 	}
-	m.must(NodeRemove{nodeID(3)})
-	if r := m.do(NodeRemove{nodeID(3)}); r.Refusal != RefusedReason {
+	m.must(nodeRemove{nodeID(3)})
+	if r := m.do(nodeRemove{nodeID(3)}); r.Refusal != refusedReason {
 		t.Errorf("%+v", r)
 	}
-	if r := m.do(member(3, "n3")); r.Refusal != RefusedReason || !strings.Contains(r.Reason, "was removed from the cluster: run RL.NODE.ADD n3 to let it rejoin") {
+	if r := m.do(member(3, "n3")); r.Refusal != refusedReason || !strings.Contains(r.Reason, "was removed from the cluster: run RL.NODE.ADD n3 to let it rejoin") {
 		t.Errorf("%+v", r)
 	}
 	if name, removed := m.View().Removed(nodeID(3)); !removed || name != "n3" {

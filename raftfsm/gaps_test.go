@@ -47,7 +47,7 @@ func TestGapsNeedOnlyNewerCopies(t *testing.T) {
 	if g := m.returnCopy(1, older); len(g.Versions()) != 2 {
 		t.Errorf("node 2 may have bases for the first gap, but the slot has %+v", g)
 	}
-	m.must(NodeRemove{nodeID(2)})
+	m.must(nodeRemove{nodeID(2)})
 	if slots, node := m.View().GivenUp(); slots != 1 || node != "n2" || m.View().Gaps(5).Versions() != nil {
 		t.Errorf("%d slots of %q were given up, and %+v remain", slots, node, m.View().Gaps(5))
 	}

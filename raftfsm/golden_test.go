@@ -25,13 +25,13 @@ func golden(t *testing.T) map[string]Command {
 		"attr": {"k": "v*", "l": "w"}, "per": "client,k", "scope": "s", "priority": -4, "on_error": "closed", "on_loss": "empty", "force": true, "mode": "shadow"`)
 	small := rule(t, "small", `"limit": 1, "window": "1s"`)
 	return map[string]Command{
-		"found-1":          Found{nodeID(255)},
+		"found-1":          found{nodeID(255)},
 		"register-1":       Register{Member{ID: nodeID(1), Name: "n1", Addr: "h:7379", BusAddr: "h:17379", Nonce: 1 << 60, Count: 3, Level: 1, Lease: 1e9}},
 		"policy-set-1":     PolicySet{full, &seven},
 		"policy-delete-1":  PolicyDelete{"full", nil},
 		"policy-replace-1": PolicyReplace{[]*policy.Rule{full, small}, true},
 		"node-add-1":       NodeAdd{"n1"},
-		"node-remove-1":    NodeRemove{nodeID(1)},
+		"node-remove-1":    nodeRemove{nodeID(1)},
 		"assign-1":         Assign{nodeID(1), []Range{{0, 9}, {16383, 16383}}},
 		"take-over-1":      TakeOver{nodeID(1), 7, []string{nodeID(2)}, []Witness{{nodeID(2), 8}, {nodeID(3), 9}}, true},
 		"move-1":           Move{nodeID(1), 7, nodeID(2), 8, []SlotVersion{{5, 6}, {16383, 300}}},
@@ -43,7 +43,7 @@ func golden(t *testing.T) map[string]Command {
 		"use-reservations-1": UseLevel{reservationLevel},
 		"use-level-1":        UseLevel{domainLevel},
 		"domain-replace-1":   DomainReplace{domains(t, goldenDomains), true},
-		"node-expire-1":      NodeExpire{nodeID(2)},
+		"node-expire-1":      nodeExpire{nodeID(2)},
 		"policy-replace-1-temporary": PolicyReplace{Rules: []*policy.Rule{
 			rule(t, "block", `"limit": 0, "client": "mallory", "expires": "2030-01-31T09:00:00.25Z"`),
 			rule(t, "penalty", `"limit": 5, "window": "1m", "penalty": "15m"`),
@@ -112,7 +112,7 @@ func TestGoldenSnapshot(t *testing.T) {
 	other := commands["register-1"].(Register)
 	other.ID, other.Name = nodeID(2), "n2"
 	m.must(other)
-	m.must(NodeRemove{nodeID(2)})
+	m.must(nodeRemove{nodeID(2)})
 	m.index++
 	m.StoreConfiguration(m.index, raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(nodeID(1))}}})
 	m.must(commands["policy-replace-1"])

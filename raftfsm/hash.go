@@ -12,18 +12,18 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// Hash is equal for members with the same state at the same Index, whether they have replayed the Raft log or restored
+// hash is equal for members with the same state at the same Index, whether they have replayed the Raft log or restored
 // a Raft snapshot. It leaves out the results of requests, whose texts differ between releases, and whatever Raft
 // snapshots do not store. It also leaves out detours, the pieces of incomplete entries, and all of the history but its
 // latest ID, which may take many megabytes. Members of different releases compare it.
-func (v *View) Hash() uint64 { return new(hasher).hash(v) }
+func (v *View) hash() uint64 { return new(hasher).hash(v) }
 
-// GatewayHash is Hash without the history, which gateways lack. It is equal for a member and its gateways, unless
+// GatewayHash is hash without the history, which gateways lack. It is equal for a member and its gateways, unless
 // the cluster uses a feature level above theirs.
 func (v *View) GatewayHash() uint64 {
 	ofGateway := *v
 	ofGateway.history = history.Log{}
-	return ofGateway.Hash()
+	return ofGateway.hash()
 }
 
 // assertHashEvery is the number of entries between two assertions of the hash. One for each entry would take a third of make soak.
@@ -38,11 +38,11 @@ func (f *FSM) assertAgreement(log *raft.Log) {
 	at := fmt.Sprintf("at index %d of cluster %s", log.Index, v.Cluster)
 	invariant.Same("the hash of the entry "+at, xxhash.Sum64(log.Data))
 	if log.Index%assertHashEvery == 0 {
-		invariant.Same("the hash of the state "+at, v.Hash())
+		invariant.Same("the hash of the state "+at, v.hash())
 	}
 }
 
-// hasher computes View.Hash. It remembers the policies of the last view, because encoding them takes most of the time.
+// hasher computes View.hash. It remembers the policies of the last view, because encoding them takes most of the time.
 type hasher struct{ policies map[*policy.Rule]uint64 }
 
 func (h *hasher) hash(v *View) uint64 {

@@ -33,7 +33,7 @@ func (s *sampler) next() *View {
 	return v
 }
 
-// SampleHash returns the Index and Hash of a view since the last call. Members that call it at the same interval get
+// SampleHash returns the Index and hash of a view since the last call. Members that call it at the same interval get
 // a common index about every second time, or more often. Calls must not overlap.
 func (n *Node) SampleHash() (index, hash uint64) {
 	v := n.fsm.sampler.next()

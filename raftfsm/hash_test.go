@@ -19,7 +19,7 @@ func TestGoldenHashes(t *testing.T) {
 		"history": 0xde5f7aa50913955f, "records": 0x17c761cb195602d7, "replicas": 0xbe0340848eff3e44, "slow": 0x44e8b7b6239a4ae4,
 	} {
 		m := restored(t, readGolden(t, filepath.Join("testdata", "snapshots", name)), 0)
-		if got := m.View().Hash(); got != want {
+		if got := m.View().hash(); got != want {
 			t.Errorf("%q: %#x", name, got)
 		}
 	}
@@ -41,7 +41,7 @@ func TestHashIsEqualAfterReplayAndRestore(t *testing.T) {
 		default:
 			m.do(byAda(randomChange(t, rng, samples)))
 		}
-		if got, want := kept.hash(m.View()), restored(t, m.bytes(), m.index).View().Hash(); got != want {
+		if got, want := kept.hash(m.View()), restored(t, m.bytes(), m.index).View().hash(); got != want {
 			t.Fatalf("at index %d, the hash is %x after the replay, and %x after a restore", m.index, got, want)
 		}
 	}
@@ -49,7 +49,7 @@ func TestHashIsEqualAfterReplayAndRestore(t *testing.T) {
 
 func TestHashIgnoresRefusals(t *testing.T) {
 	a, b := newMachine(t), newMachine(t)
-	if a.do(NodeRemove{nodeID(1)}) == b.do(NodeRemove{nodeID(2)}) || a.View().Hash() != b.View().Hash() {
+	if a.do(nodeRemove{nodeID(1)}) == b.do(nodeRemove{nodeID(2)}) || a.View().hash() != b.View().hash() {
 		t.Error("the results are equal, or the hashes differ")
 	}
 }
@@ -75,7 +75,7 @@ func TestHashFindsEachDifference(t *testing.T) {
 	for i, c := range []Command{
 		NodeAdd{"nobody"},
 		UseLevel{BuildLevel},
-		Found{nodeID(9)},
+		found{nodeID(9)},
 		limitOf(2), limitOf(10), byAda(limitOf(2)), listOf(2 * policy.MinPacked), listOf(2*policy.MinPacked + 1),
 		tierOf("free"), tierOf("pro"), grantOf(1), grantOf(2),
 		DomainReplace{Domains: domains(t, "domain: d\n")},
@@ -83,7 +83,7 @@ func TestHashFindsEachDifference(t *testing.T) {
 		Assign{nodeID(1), []Range{{10, 10}}},
 		SetReplica{nodeID(0), 1, nodeID(1), 2, []SlotVersion{{0, base.index}}},
 		TakeOver{Node: nodeID(0), Epoch: 1, Forced: true},
-		NodeRemove{nodeID(1)},
+		nodeRemove{nodeID(1)},
 		NodeDrain{nodeID(1), true, false},
 		SetSlow{nodeID(1), true},
 		SetZone{nodeID(1), "a"},
@@ -91,7 +91,7 @@ func TestHashFindsEachDifference(t *testing.T) {
 	} {
 		m := restored(t, saved, base.index)
 		m.must(c)
-		hash := m.View().Hash()
+		hash := m.View().hash()
 		if other, ok := seen[hash]; ok {
 			t.Errorf("the entries %d and %d lead to the same hash", other, i)
 		}

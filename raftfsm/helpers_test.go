@@ -69,7 +69,7 @@ func (m *machine) do(c Command) Result {
 func (m *machine) must(c Command) Result {
 	m.tb.Helper()
 	r := m.do(c)
-	if r.Refusal != Done {
+	if r.Refusal != notRefused {
 		m.tb.Fatalf("%+v was refused: %+v", c, r)
 	}
 	return r
@@ -146,12 +146,12 @@ func randomCommand(tb testing.TB, rng *rand.Rand) Command {
 	case 13:
 		return AbortMove{nodeID(rng.IntN(4)), epoch(), someSlots()}
 	case 0:
-		return Found{nodeID(99)}
+		return found{nodeID(99)}
 	case 1:
 		n := rng.IntN(4)
 		return Register{Member{ID: nodeID(n), Name: random("a b c"), Addr: fmt.Sprintf("h%d:7379", n), BusAddr: "h:1", Nonce: rng.Uint64(), Count: 1, Level: firstLevel, Lease: 1e9}}
 	case 2:
-		return NodeRemove{nodeID(rng.IntN(4))}
+		return nodeRemove{nodeID(rng.IntN(4))}
 	case 3:
 		return NodeAdd{random("a b c")}
 	case 4:

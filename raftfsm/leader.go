@@ -73,7 +73,7 @@ func (n *Node) maintain() error {
 			return err
 		}
 		var refused *RefusedError
-		if _, err := n.Propose(ctx, Found{id}); err != nil && !errors.As(err, &refused) {
+		if _, err := n.Propose(ctx, found{id}); err != nil && !errors.As(err, &refused) {
 			return err
 		}
 	}
@@ -235,7 +235,7 @@ func (n *Node) remove(ctx context.Context, id string) (Result, error) {
 	var result Result
 	if registered {
 		var err error
-		if result, err = n.commitOwn(ctx, NodeRemove{id}); err != nil {
+		if result, err = n.commitOwn(ctx, nodeRemove{id}); err != nil {
 			return result, err
 		}
 	}

@@ -16,7 +16,7 @@ func TestVoterChangeIndex(t *testing.T) {
 		n := w.bootstrap(1)[0]
 		for i, source := range []string{"bootstrap", "log", "snapshot", "recovery"} {
 			if source == "snapshot" {
-				must(t, n.Snapshot(t.Context()))
+				must(t, n.snapshot(t.Context()))
 			}
 			n.kill()
 			if source == "recovery" {

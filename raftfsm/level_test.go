@@ -126,7 +126,7 @@ func TestOldMembersAndNewFeaturesExcludeEachOther(t *testing.T) {
 			m.must(c)
 			m = restored(t, m.bytes(), m.index)
 			m.must(registerAt(level))
-			if r := m.do(registerAt(level - 1)); r.Refusal == Done {
+			if r := m.do(registerAt(level - 1)); r.Refusal == notRefused {
 				t.Errorf("an old node registered after %T", c)
 			}
 		}
@@ -144,7 +144,7 @@ func testLeaderProtectsOldMembers(t *testing.T, level uint64) {
 		n := newNetwork(t).bootstrapWithOldMember(1, firstLevel)[0]
 		serve := func(id uint64, c Command) bool {
 			r, err := n.apply(t.Context(), Encode(requestID(id), c))
-			return err == nil && r.Refusal == Done
+			return err == nil && r.Refusal == notRefused
 		}
 		checkLog := func() {
 			t.Helper()
@@ -189,11 +189,11 @@ func TestOldMemberBlocksUntilItReturnsOrIsRemoved(t *testing.T) {
 		blocked Command
 		cure    Command
 	}{
-		{firstLevel, PolicyDelete{Name: "p"}, NodeRemove{nodeID(1)}},
+		{firstLevel, PolicyDelete{Name: "p"}, nodeRemove{nodeID(1)}},
 		{callerLevel, scopes, registerAt(BuildLevel)},
 		{gapLevel, forget{1}, registerAt(BuildLevel)},
-		{prefetchLevel, scopes, NodeRemove{nodeID(1)}},
-		{slowLevel, levelCommands(t, fairLevel)[1], NodeRemove{nodeID(1)}},
+		{prefetchLevel, scopes, nodeRemove{nodeID(1)}},
+		{slowLevel, levelCommands(t, fairLevel)[1], nodeRemove{nodeID(1)}},
 	} {
 		servertest.Simulate(t, func(t *testing.T) {
 			leader, others := awaitLeader(t, newNetwork(t).bootstrapWithOldMember(3, test.level))
@@ -239,7 +239,7 @@ func TestOldGateway(t *testing.T) {
 			t.Fatalf("after %T, the gateway has level %d and %d members", c, v.UsedLevel(), v.Size())
 		}
 	}
-	follow(Found{nodeID(255)})
+	follow(found{nodeID(255)})
 	follow(UseLevel{fairLevel})
 	follow(registerAt(level)) // refused, because the node's feature level is too low
 	m.must(levelCommands(t, fairLevel)[1])

@@ -90,7 +90,7 @@ func (c listChange) touches(*state) (keys []history.Key) {
 func (c listChange) apply(s *state, index uint64) Result {
 	for _, p := range c.policies {
 		if have, ok := s.checkVersion(p.name, &p.version); !ok {
-			return Result{Refusal: RefusedVersion, Want: p.version, Have: have}
+			return Result{Refusal: refusedVersion, Want: p.version, Have: have}
 		}
 	}
 	next, err := c.appliedTo(s.policies, index)

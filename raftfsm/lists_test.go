@@ -69,7 +69,7 @@ func TestRefreshCostsWhatHasChanged(t *testing.T) {
 			t.Errorf("%s has %d bytes", what, size)
 		}
 	}
-	if result := m.do(refresh); result.Refusal != RefusedVersion {
+	if result := m.do(refresh); result.Refusal != refusedVersion {
 		t.Errorf("a change of the former list: %+v", result)
 	}
 	expectList(t, m.View(), next)

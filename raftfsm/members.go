@@ -60,16 +60,16 @@ func readMember(d *decoder) Member {
 	}
 }
 
-// Found is the bootstrap command, which sets the cluster id. It is refused if an id is already set.
-type Found struct {
+// found is the bootstrap command, which sets the cluster id. It is refused if an id is already set.
+type found struct {
 	Cluster string // random cluster id, 40 hex digits
 }
 
-func (Found) kind() Type               { return TypeFound }
-func (c Found) append(b []byte) []byte { return appendText(b, c.Cluster) }
-func readFound(d *decoder) Found       { return Found{readID(d)} }
+func (found) kind() Type               { return typeFound }
+func (c found) append(b []byte) []byte { return appendText(b, c.Cluster) }
+func readFound(d *decoder) found       { return found{readID(d)} }
 
-func (c Found) apply(s *state, index uint64) Result {
+func (c found) apply(s *state, index uint64) Result {
 	if s.cluster != "" {
 		return refuse("the cluster already has the id %s", s.cluster)
 	}
@@ -83,7 +83,7 @@ type Register struct {
 	Member // Epoch and the fields after it are ignored
 }
 
-func (Register) kind() Type               { return TypeRegister }
+func (Register) kind() Type               { return typeRegister }
 func (c Register) append(b []byte) []byte { return appendMember(b, &c.Member) }
 func readRegister(d *decoder) Register    { return Register{readMember(d)} }
 
@@ -117,7 +117,7 @@ type NodeAdd struct {
 	Name string
 }
 
-func (NodeAdd) kind() Type               { return TypeNodeAdd }
+func (NodeAdd) kind() Type               { return typeNodeAdd }
 func (c NodeAdd) append(b []byte) []byte { return appendText(b, c.Name) }
 func readNodeAdd(d *decoder) NodeAdd     { return NodeAdd{d.text()} }
 
@@ -134,7 +134,7 @@ type NodeDrain struct {
 	Drains, Leaves bool
 }
 
-func (NodeDrain) kind() Type { return TypeNodeDrain }
+func (NodeDrain) kind() Type { return typeNodeDrain }
 func (c NodeDrain) append(b []byte) []byte {
 	return wire.AppendBool(wire.AppendBool(appendText(b, c.ID), c.Drains), c.Leaves)
 }
@@ -150,17 +150,17 @@ func (c NodeDrain) apply(s *state, index uint64) Result {
 	return Result{Version: index}
 }
 
-// NodeRemove is the command that removes a member, which must not vote or own slots. The node id
+// nodeRemove is the command that removes a member, which must not vote or own slots. The node id
 // cannot register again until NodeAdd allows it.
-type NodeRemove struct {
+type nodeRemove struct {
 	ID string
 }
 
-func (NodeRemove) kind() Type               { return TypeNodeRemove }
-func (c NodeRemove) append(b []byte) []byte { return appendText(b, c.ID) }
-func readNodeRemove(d *decoder) NodeRemove  { return NodeRemove{readID(d)} }
+func (nodeRemove) kind() Type               { return typeNodeRemove }
+func (c nodeRemove) append(b []byte) []byte { return appendText(b, c.ID) }
+func readNodeRemove(d *decoder) nodeRemove  { return nodeRemove{readID(d)} }
 
-func (c NodeRemove) apply(s *state, index uint64) Result {
+func (c nodeRemove) apply(s *state, index uint64) Result {
 	if slices.Contains(s.voters, c.ID) {
 		return refuse("node %s is a voter: only a non-voter can be removed", c.ID)
 	}

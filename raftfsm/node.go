@@ -328,8 +328,8 @@ func (n *Node) watchStore() {
 	})
 }
 
-// Snapshot writes a Raft snapshot now.
-func (n *Node) Snapshot(ctx context.Context) error {
+// snapshot writes a Raft snapshot now.
+func (n *Node) snapshot(ctx context.Context) error {
 	err := await(ctx, n.raft.Snapshot())
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return nil

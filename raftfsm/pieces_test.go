@@ -31,7 +31,7 @@ func TestPiecesOfTwoEntries(t *testing.T) {
 	syncFollower(t, m, gateway)
 	expectList(t, m.View(), nil)
 	m.must(b2)
-	if result := m.do(a2); result.Refusal != RefusedVersion || len(m.View().uploads) > 0 {
+	if result := m.do(a2); result.Refusal != refusedVersion || len(m.View().uploads) > 0 {
 		t.Errorf("the second list: %+v, with %d uploads left", result, len(m.View().uploads))
 	}
 	syncFollower(t, m, gateway)

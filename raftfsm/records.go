@@ -19,7 +19,7 @@ type RecordsChange struct {
 	Now     int64 // the proposer's time, in Unix nanoseconds
 }
 
-func (RecordsChange) kind() Type { return TypeRecordsChange }
+func (RecordsChange) kind() Type { return typeRecordsChange }
 func (c RecordsChange) append(b []byte) []byte {
 	const usualSize = 80 // of a change with one key
 	b = slices.Grow(appendNumber(b, uint64(c.Now)), usualSize*len(c.Changes))
@@ -51,7 +51,7 @@ func (c RecordsChange) apply(s *state, index uint64) Result {
 		var err error
 		last, err = records.Apply(&c.Changes[i], index, c.Now)
 		if wrong, ok := errors.AsType[*policy.VersionError](err); ok {
-			return Result{Refusal: RefusedVersion, Want: wrong.Want, Have: wrong.Have}
+			return Result{Refusal: refusedVersion, Want: wrong.Want, Have: wrong.Have}
 		}
 		if err != nil {
 			return refuse("%v", err)
@@ -137,7 +137,7 @@ func (s *state) restoredRecords() *policy.Records {
 // GrantSet is the command that sets or removes a grant. Result.Version is the previous amount.
 type GrantSet struct{ Grant policy.Grant }
 
-func (GrantSet) kind() Type               { return TypeGrantSet }
+func (GrantSet) kind() Type               { return typeGrantSet }
 func (c GrantSet) append(b []byte) []byte { return appendGrant(b, c.Grant) }
 func readGrantSet(d *decoder) GrantSet    { return GrantSet{readGrant(d)} }
 

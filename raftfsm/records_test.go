@@ -47,7 +47,7 @@ func TestRecordsChangeIsAtomic(t *testing.T) {
 	key := []policy.KeyHash{{1}}
 	first := m.must(recordsOf(policy.RecordChange{Name: "a", AddKeys: key}))
 	for _, bad := range []policy.RecordChange{{Name: "c", AddKeys: key}, {Name: "a", IfVersion: new(uint64(9))}, {}} {
-		if r := m.do(recordsOf(policy.RecordChange{Name: "b"}, bad)); r.Refusal == Done || m.View().Policies.Records().Len() != 1 {
+		if r := m.do(recordsOf(policy.RecordChange{Name: "b"}, bad)); r.Refusal == notRefused || m.View().Policies.Records().Len() != 1 {
 			t.Errorf("%+v: %+v", bad, r)
 		}
 	}

@@ -10,7 +10,7 @@ type SetReplica struct {
 	Slots        []SlotVersion
 }
 
-func (SetReplica) kind() Type { return TypeSetReplica }
+func (SetReplica) kind() Type { return typeSetReplica }
 func (c SetReplica) append(b []byte) []byte {
 	b = appendNumber(appendText(b, c.Owner), c.OwnerEpoch)
 	b = appendNumber(appendText(b, c.Replica), c.ReplicaEpoch)

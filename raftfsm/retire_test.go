@@ -15,7 +15,7 @@ func TestNodeExpire(t *testing.T) {
 	}
 	refused := func(n int, why string) {
 		t.Helper()
-		if r := m.do(NodeExpire{nodeID(n)}); !strings.Contains(r.Reason, why) {
+		if r := m.do(nodeExpire{nodeID(n)}); !strings.Contains(r.Reason, why) {
 			t.Errorf("node %d: %+v, want a refusal with %q", n, r, why)
 		}
 	}
@@ -28,7 +28,7 @@ func TestNodeExpire(t *testing.T) {
 	m.must(TakeOver{Node: nodeID(2), Epoch: second, Forced: true})
 	refused(1, "is a voter")
 
-	m.must(NodeExpire{nodeID(2)})
+	m.must(nodeExpire{nodeID(2)})
 	if _, removed := m.View().Removed(nodeID(2)); removed || m.View().Size() != 1 || m.View().UsedLevel() != domainLevel {
 		t.Errorf("tombstone: %t, view: %+v", removed, m.View())
 	}

@@ -172,7 +172,7 @@ type Assign struct {
 	Slots []Range
 }
 
-func (Assign) kind() Type { return TypeAssign }
+func (Assign) kind() Type { return typeAssign }
 func (c Assign) append(b []byte) []byte {
 	return wire.AppendList(appendText(b, c.Owner), c.Slots, func(b []byte, r Range) []byte {
 		return appendNumber(appendNumber(b, uint64(r.First)), uint64(r.Last))
@@ -227,7 +227,7 @@ type TakeOver struct {
 	Forced    bool // an operator asserts that the node is off, so no voter must confirm it
 }
 
-func (TakeOver) kind() Type { return TypeTakeOver }
+func (TakeOver) kind() Type { return typeTakeOver }
 func (c TakeOver) append(b []byte) []byte {
 	b = appendNumber(appendText(b, c.Node), c.Epoch)
 	b = wire.AppendList(b, c.Targets, appendText)
@@ -349,7 +349,7 @@ type Move struct {
 	Slots     []SlotVersion
 }
 
-func (Move) kind() Type { return TypeMove }
+func (Move) kind() Type { return typeMove }
 func (c Move) append(b []byte) []byte {
 	b = appendNumber(appendText(b, c.From), c.FromEpoch)
 	b = appendNumber(appendText(b, c.To), c.ToEpoch)
@@ -386,7 +386,7 @@ type AbortMove struct {
 	Slots     []SlotVersion
 }
 
-func (AbortMove) kind() Type { return TypeAbortMove }
+func (AbortMove) kind() Type { return typeAbortMove }
 func (c AbortMove) append(b []byte) []byte {
 	return appendSlots(appendNumber(appendText(b, c.From), c.FromEpoch), c.Slots)
 }

@@ -44,7 +44,7 @@ func (m *machine) witnesses(all ...int) (list []Witness) {
 func (m *machine) expectRefusal(c Command, reason string) {
 	m.tb.Helper()
 	before := m.View().slots
-	if r := m.do(c); r.Refusal != RefusedReason || !strings.Contains(r.Reason, reason) {
+	if r := m.do(c); r.Refusal != refusedReason || !strings.Contains(r.Reason, reason) {
 		m.tb.Errorf("%+v: %+v, want a refusal with %q", c, r, reason)
 	}
 	if m.View().slots != before {
@@ -68,7 +68,7 @@ func TestAssign(t *testing.T) {
 		t.Error("wrong numbers of owned slots")
 	}
 	m.expectRefusal(Assign{nodeID(9), []Range{{200, 200}}}, "is not a member")
-	m.expectRefusal(NodeRemove{nodeID(1)}, "is a voter")
+	m.expectRefusal(nodeRemove{nodeID(1)}, "is a voter")
 }
 
 // A takeover must name the failed node's current epoch (the Raft log index of its registration). A

@@ -28,7 +28,7 @@ func TestGoldenSlow(t *testing.T) {
 }
 
 func TestOnlyOneMemberIsSlow(t *testing.T) {
-	if newSlowMachine(t).do(SetSlow{nodeID(2), true}).Refusal == Done {
+	if newSlowMachine(t).do(SetSlow{nodeID(2), true}).Refusal == notRefused {
 		t.Error("a second member is drained")
 	}
 }

@@ -390,7 +390,7 @@ func TestUnknownEntryHaltsNode(t *testing.T) {
 	}
 	entry := n.raft.Apply(append([]byte{99, 1}, make([]byte, 16)...), 0)
 	_ = entry.Error()
-	var unknown *UnknownEntryError
+	var unknown *unknownEntryError
 	if err := <-fatal; !errors.As(err, &unknown) || unknown.Type != 99 {
 		t.Error(err)
 	}

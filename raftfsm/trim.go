@@ -59,7 +59,7 @@ func (n *Node) trimLog() error {
 	if err := n.setTrailing(n.trailingEntries(2 * max(snapshotBytes, last.Size))); err != nil {
 		return err
 	}
-	return errors.Join(n.Snapshot(n.ctx), n.setTrailing(trailingLogs))
+	return errors.Join(n.snapshot(n.ctx), n.setTrailing(trailingLogs))
 }
 
 // trailingEntries returns how many of the newest log entries it takes to reach the given size in

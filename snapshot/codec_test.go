@@ -30,8 +30,8 @@ func TestRoundTrip(t *testing.T) {
 	if h := r.Header(); h != (Header{Written: start, Node: "node-1", Number: 9}) {
 		t.Errorf("header %+v", h)
 	}
-	if !r.Clean() || !r.Ended() || r.offset != int64(len(file)) {
-		t.Errorf("clean = %t, ended = %t, offset = %d", r.Clean(), r.Ended(), r.offset)
+	if !r.sawCleanStop() || !r.Ended() || r.offset != int64(len(file)) {
+		t.Errorf("clean = %t, ended = %t, offset = %d", r.sawCleanStop(), r.Ended(), r.offset)
 	}
 	if c := r.Counts(); c != (Counts{Sections: 5, Records: 10}) {
 		t.Errorf("counts %+v", c)

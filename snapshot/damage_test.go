@@ -27,7 +27,7 @@ func threeSlotFile(t *testing.T) (file []byte, slots []*Slot, ends []int64) {
 		err = errors.Join(err, w.Slot(s))
 		ends = append(ends, w.Size())
 	}
-	err = errors.Join(err, w.Clean())
+	err = errors.Join(err, w.markCleanStop())
 	ends = append(ends, w.Size())
 	if err = errors.Join(err, w.End()); err != nil {
 		t.Fatal(err)
@@ -60,7 +60,7 @@ func TestCutAtEveryByte(t *testing.T) {
 			}
 			continue
 		}
-		var sectionErr *SectionError
+		var sectionErr *sectionError
 		if !errors.As(f.err, &sectionErr) || !errors.Is(f.err, io.ErrUnexpectedEOF) || whole > 0 && sectionErr.Offset != last || len(f.errs) > 0 {
 			t.Errorf("cut at %d: %v, want io.ErrUnexpectedEOF at %d", n, f.err, last)
 		}
@@ -82,7 +82,7 @@ func TestEveryBitFlipIsDetected(t *testing.T) {
 		}
 		if inside := int64(i/8) - ends[1]; inside > 8 && int64(i/8) < ends[2] {
 			// A flipped bit inside the second slot's section must lose only that section.
-			if len(f.slots) != 2 || len(f.errs) != 1 || f.errs[0].Offset != ends[1] || f.errs[0].Kind != kindSlot || !f.reader.Clean() || !f.reader.Ended() {
+			if len(f.slots) != 2 || len(f.errs) != 1 || f.errs[0].Offset != ends[1] || f.errs[0].Kind != kindSlot || !f.reader.sawCleanStop() || !f.reader.Ended() {
 				t.Errorf("bit %d of byte %d: %d slots, %v, %v", i%8, i/8, len(f.slots), f.errs, f.err)
 			}
 		}
@@ -110,11 +110,11 @@ func TestUnknownKinds(t *testing.T) {
 	}
 	for _, kind := range []byte{0, kindHeader, kindSlot3 + 1, firstSkippable - 1} {
 		f := read(bytes.NewReader(fileWithSection(kind, []byte("to come"))), sameClock)
-		var sectionErr *SectionError
-		if !errors.As(f.err, &sectionErr) || sectionErr.Kind != kind || !errors.Is(f.err, ErrUnknownKind) {
+		var sectionErr *sectionError
+		if !errors.As(f.err, &sectionErr) || sectionErr.Kind != kind || !errors.Is(f.err, errUnknownKind) {
 			t.Errorf("kind %d: %v", kind, f.err)
 		}
-		if _, err := f.reader.Next(); !errors.Is(err, ErrUnknownKind) {
+		if _, err := f.reader.Next(); !errors.Is(err, errUnknownKind) {
 			t.Errorf("kind %d: after the error: %v", kind, err)
 		}
 	}
@@ -125,14 +125,14 @@ func TestNotASnapshot(t *testing.T) {
 		"":                                   io.ErrUnexpectedEOF,
 		"RLS":                                io.ErrUnexpectedEOF,
 		"RLSNAP":                             io.ErrUnexpectedEOF,
-		"REDIS0011":                          ErrNotSnapshot,
+		"REDIS0011":                          errNotSnapshot,
 		"R":                                  io.ErrUnexpectedEOF,
-		"X":                                  ErrNotSnapshot,
-		"RLSNAP\x00":                         ErrNotSnapshot,
-		"RLSNAP\x02":                         ErrVersion,
+		"X":                                  errNotSnapshot,
+		"RLSNAP\x00":                         errNotSnapshot,
+		"RLSNAP\x02":                         errVersion,
 		"RLSNAP\x01":                         io.ErrUnexpectedEOF,
 		"RLSNAP\x01\x01":                     io.ErrUnexpectedEOF,
-		"RLSNAP\x01\x02\x00\x6c\x3b\x2f\xdd": ErrCorrupt,
+		"RLSNAP\x01\x02\x00\x6c\x3b\x2f\xdd": errCorrupt,
 	} {
 		if _, err := NewReader(bytes.NewReader([]byte(text)), sameClock); !errors.Is(err, want) {
 			t.Errorf("%q: %v, want %v", text, err, want)

@@ -306,7 +306,7 @@ func (d *Disk) Close(now int64) error {
 		err = c.add(d, state.Slots, now)
 	}
 	if err == nil {
-		err = c.out.w.Clean()
+		err = c.out.w.markCleanStop()
 	}
 	if err == nil {
 		err = c.finish(d)

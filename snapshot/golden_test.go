@@ -28,7 +28,7 @@ func TestGolden(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := read(bytes.NewReader(file), sameClock)
-	if !errors.Is(f.err, io.EOF) || len(f.errs) > 0 || len(f.slots) != 2 || !f.reader.Clean() || !f.reader.Ended() {
+	if !errors.Is(f.err, io.EOF) || len(f.errs) > 0 || len(f.slots) != 2 || !f.reader.sawCleanStop() || !f.reader.Ended() {
 		t.Fatalf("%d slots, %v, %v", len(f.slots), f.errs, f.err)
 	}
 	want.Records[5].Bucket.A = want.Written
@@ -68,7 +68,7 @@ func TestPrint(t *testing.T) {
 	if err := Print(&out, bytes.NewReader(file[:len(file)-20])); !errors.Is(err, io.ErrUnexpectedEOF) || !strings.Contains(out.String(), "slot 16383") {
 		t.Errorf("torn: %v\n%s", err, out.String())
 	}
-	if err := Print(&out, strings.NewReader("REDIS0011")); !errors.Is(err, ErrNotSnapshot) {
+	if err := Print(&out, strings.NewReader("REDIS0011")); !errors.Is(err, errNotSnapshot) {
 		t.Error(err)
 	}
 	if err := Print(failingWriter{}, bytes.NewReader(file)); !errors.Is(err, errDisk) {
@@ -152,7 +152,7 @@ func TestUpgrade(t *testing.T) {
 		s.take(t, "new", limit.SlidingWindow, 5, start+second)
 		s.store.Reset([]byte("sliding-log-2"), start+second)
 		s.Tick(start + second)
-		dir := filepath.Join("testdata", fmt.Sprintf("upgrade-%d", Version))
+		dir := filepath.Join("testdata", fmt.Sprintf("upgrade-%d", formatVersion))
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -166,7 +166,7 @@ func TestUpgrade(t *testing.T) {
 		}
 	}
 	versions, err := filepath.Glob(filepath.Join("testdata", "upgrade-*"))
-	if err != nil || len(versions) != Version {
+	if err != nil || len(versions) != formatVersion {
 		t.Fatalf("%q, %v: want one directory per format version", versions, err)
 	}
 	for _, dir := range versions {

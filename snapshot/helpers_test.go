@@ -70,7 +70,7 @@ func write(tb rapid.TB, clean bool, slots ...*Slot) []byte {
 		}
 	}
 	if clean {
-		err = w.Clean()
+		err = w.markCleanStop()
 	}
 	if err := errors.Join(err, w.End()); err != nil {
 		tb.Fatal(err)
@@ -85,7 +85,7 @@ func write(tb rapid.TB, clean bool, slots ...*Slot) []byte {
 type readResult struct {
 	reader *Reader
 	slots  []*Slot
-	errs   []*SectionError // corrupt sections that the Reader skipped
+	errs   []*sectionError // corrupt sections that the Reader skipped
 	err    error           // error that ended the reading, normally io.EOF
 }
 
@@ -94,11 +94,11 @@ func read(file io.Reader, clock Clock) (f readResult) {
 	f.reader, f.err = NewReader(file, clock)
 	for f.err == nil {
 		s, err := f.reader.Next()
-		var sectionErr *SectionError
+		var sectionErr *sectionError
 		switch {
 		case err == nil:
 			f.slots = append(f.slots, clone(s))
-		case errors.As(err, &sectionErr) && errors.Is(err, ErrCorrupt):
+		case errors.As(err, &sectionErr) && errors.Is(err, errCorrupt):
 			f.errs = append(f.errs, sectionErr)
 		default:
 			f.err = err

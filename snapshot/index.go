@@ -139,7 +139,7 @@ func (d *Disk) indexFile(name string, found *Found, now int64) (size int64, err 
 	offset, cause := d.indexIntact(input, &rest, found)
 	file.header = rest.header
 	// Records are written only after the header is durable, so a short journal without one was never used.
-	unused := isJournal && offset == 0 && size <= maxHeaderSize && !errors.Is(cause, ErrVersion)
+	unused := isJournal && offset == 0 && size <= maxHeaderSize && !errors.Is(cause, errVersion)
 	if cause == nil || unused {
 		return size, nil
 	}
@@ -177,7 +177,7 @@ func (d *Disk) indexIntact(input Input, rest *damagedFile, found *Found) (offset
 			d.index.add(found, last)
 			continue
 		}
-		found.CleanStop = r.Clean()
+		found.CleanStop = r.sawCleanStop()
 		switch {
 		case !errors.Is(err, io.EOF):
 			return r.sectionStart, err
@@ -203,7 +203,7 @@ func incompleteWrite(gaps []gap) bool {
 		}
 	}
 	cause := gaps[0].cause
-	badBytes := errors.Is(cause, ErrCorrupt) || errors.Is(cause, errBadLength) || errors.Is(cause, io.ErrUnexpectedEOF)
+	badBytes := errors.Is(cause, errCorrupt) || errors.Is(cause, errBadLength) || errors.Is(cause, io.ErrUnexpectedEOF)
 	return badBytes && gaps[0].offset > 0
 }
 

@@ -64,7 +64,7 @@ func (p printer) all(file *damagedFile) error {
 		return p.damaged(file, &Reader{}, err)
 	}
 	h := r.Header()
-	p.printf("format %d, node %q, number %d, begun %s\n", Version, h.Node, h.Number, formatTime(h.Written))
+	p.printf("format %d, node %q, number %d, begun %s\n", formatVersion, h.Node, h.Number, formatTime(h.Written))
 	file.header = h
 	for {
 		s, err := r.Next()
@@ -84,7 +84,7 @@ func (p printer) all(file *damagedFile) error {
 // damaged prints the rest of a file, after r has failed with cause. It adds what it finds to r.
 func (p printer) damaged(file *damagedFile, r *Reader, cause error) error {
 	gaps := file.salvage(r.sectionStart, cause)
-	if first := gaps[0]; first.next.from == first.next.to && !errors.Is(cause, ErrCorrupt) {
+	if first := gaps[0]; first.next.from == first.next.to && !errors.Is(cause, errCorrupt) {
 		if first.offset == 0 {
 			return cause
 		}
@@ -188,7 +188,7 @@ func formatWindow(spec limit.Spec) string {
 }
 
 func (p printer) end(r *Reader) {
-	if r.Clean() {
+	if r.sawCleanStop() {
 		p.printf("clean stop\n")
 	}
 	end := "end"

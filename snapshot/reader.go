@@ -49,7 +49,7 @@ type Reader struct {
 type decoder struct{ wire.Reader }
 
 // NewReader reads the header and returns a Reader for the remaining sections. Invalid input yields
-// ErrNotSnapshot, ErrVersion or a *SectionError. A corrupt header cannot be skipped.
+// errNotSnapshot, errVersion or a *sectionError. A corrupt header cannot be skipped.
 func NewReader(r io.Reader, clock Clock) (*Reader, error) {
 	size := fullSection
 	if message, ok := r.(*bytes.Reader); ok {
@@ -62,22 +62,22 @@ func NewReader(r io.Reader, clock Clock) (*Reader, error) {
 	case err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, fmt.Errorf("snapshot: read: %w", err)
 	case string(prefix[:min(n, len(magic))]) != magic[:min(n, len(magic))], n == len(prefix) && prefix[len(magic)] == 0:
-		return nil, ErrNotSnapshot
+		return nil, errNotSnapshot
 	case err != nil:
-		return nil, &SectionError{Err: io.ErrUnexpectedEOF}
-	case prefix[len(magic)] > Version:
-		return nil, fmt.Errorf("%w: %d, supported versions are 1 to %d", ErrVersion, prefix[len(magic)], Version)
+		return nil, &sectionError{Err: io.ErrUnexpectedEOF}
+	case prefix[len(magic)] > formatVersion:
+		return nil, fmt.Errorf("%w: %d, supported versions are 1 to %d", errVersion, prefix[len(magic)], formatVersion)
 	}
 	rd.offset = int64(len(prefix))
 	kind, err := rd.readSection()
 	if err == nil && kind != kindHeader {
-		err = ErrCorrupt
+		err = errCorrupt
 	}
 	if err == nil {
 		err = rd.readHeader()
 	}
 	if err != nil {
-		return nil, &SectionError{Kind: kind, Offset: int64(len(prefix)), Err: unexpectedEOF(err)}
+		return nil, &sectionError{Kind: kind, Offset: int64(len(prefix)), Err: unexpectedEOF(err)}
 	}
 	rd.counts.Sections++
 	return rd, nil
@@ -86,8 +86,8 @@ func NewReader(r io.Reader, clock Clock) (*Reader, error) {
 // Header returns the header of the file or stream.
 func (r *Reader) Header() Header { return r.header }
 
-// Clean reports whether the clean-shutdown mark has been read.
-func (r *Reader) Clean() bool { return r.clean }
+// sawCleanStop reports whether the clean-shutdown mark has been read.
+func (r *Reader) sawCleanStop() bool { return r.clean }
 
 // Ended reports whether the end section has been read, which proves that the input is not
 // truncated.
@@ -100,7 +100,7 @@ func (r *Reader) Counts() Counts { return r.counts }
 // after the end section, or if the input ends between two sections; Ended distinguishes these
 // cases.
 //
-// Any other error is a *SectionError. If it wraps ErrCorrupt, the next call continues after the
+// Any other error is a *sectionError. If it wraps errCorrupt, the next call continues after the
 // corrupt section. All other errors are permanent.
 func (r *Reader) Next() (*Slot, error) { return r.next(r.readSlot) }
 
@@ -117,12 +117,12 @@ func (r *Reader) next(read func(*decoder) error) (*Slot, error) {
 		switch {
 		case errors.Is(err, io.EOF):
 			r.err = io.EOF
-		case errors.Is(err, ErrCorrupt):
+		case errors.Is(err, errCorrupt):
 			r.counts.Corrupt++
 			r.dropPartial()
-			return nil, &SectionError{Kind: kind, Offset: r.sectionStart, Err: err}
+			return nil, &sectionError{Kind: kind, Offset: r.sectionStart, Err: err}
 		case err != nil:
-			r.err = &SectionError{Kind: kind, Offset: r.sectionStart, Err: err}
+			r.err = &sectionError{Kind: kind, Offset: r.sectionStart, Err: err}
 		case isSlot(kind):
 			return &r.slot, nil
 		}
@@ -151,7 +151,7 @@ func (r *Reader) decodeSection(kind byte, read func(*decoder) error) error {
 		r.ended = true
 	default:
 		if kind < firstSkippable {
-			return ErrUnknownKind
+			return errUnknownKind
 		}
 		r.counts.Skipped++
 	}
@@ -184,7 +184,7 @@ func (r *Reader) readSection() (kind byte, err error) {
 	}
 	r.offset += int64(1 + size + len(r.payload) + len(sum))
 	if binary.LittleEndian.Uint32(sum[:]) != checksum(kind, r.payload) {
-		return kind, ErrCorrupt
+		return kind, errCorrupt
 	}
 	return kind, nil
 }
@@ -244,11 +244,11 @@ func (r *Reader) readHeader() error {
 	return corrupt(d.Err())
 }
 
-// corrupt wraps a non-nil decoding error in ErrCorrupt, so that invalid content is handled like a
+// corrupt wraps a non-nil decoding error in errCorrupt, so that invalid content is handled like a
 // checksum mismatch.
 func corrupt(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	return fmt.Errorf("%w: %w", errCorrupt, err)
 }

@@ -51,7 +51,7 @@ func (f *damagedFile) order(info sectionInfo) int64 {
 func (f *damagedFile) salvage(offset int64, cause error) []gap {
 	var runs []*run
 	// What a newer release has written is not damage, and a search would misread it.
-	if !errors.Is(cause, ErrUnknownKind) && !errors.Is(cause, errMissingSections) {
+	if !errors.Is(cause, errUnknownKind) && !errors.Is(cause, errMissingSections) {
 		runs = f.findRuns(offset, cause)
 	}
 	var gaps []gap
@@ -70,7 +70,7 @@ func (f *damagedFile) salvage(offset int64, cause error) []gap {
 		}
 		gaps = append(gaps, g)
 		at = offset + int64(r.to)
-		cause = &SectionError{Offset: at, Err: ErrCorrupt}
+		cause = &sectionError{Offset: at, Err: errCorrupt}
 	}
 	return gaps
 }
@@ -82,7 +82,7 @@ func (f *damagedFile) findRuns(offset int64, cause error) []*run {
 	low, high := int64(0), int64(math.MaxInt64)
 	switch {
 	case offset == 0 && s.findHeader():
-		if errors.Is(cause, ErrVersion) {
+		if errors.Is(cause, errVersion) {
 			return nil
 		}
 		f.header = s.heads.header

@@ -54,7 +54,7 @@ func newSample(t *testing.T, suffix string, keys []string) *sample {
 		s.bounds = append(s.bounds, out.Len())
 	}
 	if suffix == snapshotSuffix {
-		err = errors.Join(err, w.Clean(), w.End())
+		err = errors.Join(err, w.markCleanStop(), w.End())
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -217,7 +217,7 @@ func sectionsAsKey(t *testing.T, written int64, slots ...uint16) string {
 	for _, slot := range slots {
 		err = errors.Join(err, w.Slot(slotWithKey("forged", slot, written, false)))
 	}
-	if err = errors.Join(err, w.Clean(), w.End()); err != nil {
+	if err = errors.Join(err, w.markCleanStop(), w.End()); err != nil {
 		t.Fatal(err)
 	}
 	return strings.Repeat("x", 64) + out.String() + "x"

@@ -15,9 +15,9 @@ import (
 	"github.com/rlserver/rlserver/state"
 )
 
-// Version is the version byte at the start of a file or stream. Formats 2 and 3 keep this byte, and use
+// formatVersion is the version byte at the start of a file or stream. Formats 2 and 3 keep this byte, and use
 // new kinds of sections. So older readers still accept all data that needs neither.
-const Version = 1
+const formatVersion = 1
 
 const magic = "RLSNAP"
 
@@ -68,34 +68,34 @@ const maxIDEntries = 1 << 30
 const maxSpecs = fullSection / 4
 
 var (
-	// ErrNotSnapshot reports input that does not start with this format's magic string.
-	ErrNotSnapshot = errors.New("snapshot: not a snapshot or journal file")
-	// ErrVersion reports a format version that is newer than this build supports.
-	ErrVersion = errors.New("snapshot: written by a newer version")
-	// ErrCorrupt reports a section with a wrong checksum or invalid content. The Reader can
+	// errNotSnapshot reports input that does not start with this format's magic string.
+	errNotSnapshot = errors.New("snapshot: not a snapshot or journal file")
+	// errVersion reports a format version that is newer than this build supports.
+	errVersion = errors.New("snapshot: written by a newer version")
+	// errCorrupt reports a section with a wrong checksum or invalid content. The Reader can
 	// continue with the next section.
-	ErrCorrupt = errors.New("corrupt section")
-	// ErrUnknownKind reports a section of an unknown kind that must not be skipped.
-	ErrUnknownKind = errors.New("unknown kind of section")
+	errCorrupt = errors.New("corrupt section")
+	// errUnknownKind reports a section of an unknown kind that must not be skipped.
+	errUnknownKind = errors.New("unknown kind of section")
 )
 
-// SectionError gives the position of an unreadable section. It wraps the cause, such as ErrCorrupt,
-// ErrUnknownKind, an I/O error, or io.ErrUnexpectedEOF for truncated input. Reading can continue
-// only after ErrCorrupt.
-type SectionError struct {
+// sectionError gives the position of an unreadable section. It wraps the cause, such as errCorrupt,
+// errUnknownKind, an I/O error, or io.ErrUnexpectedEOF for truncated input. Reading can continue
+// only after errCorrupt.
+type sectionError struct {
 	Kind   byte  // section kind; 0 if unknown
 	Offset int64 // byte offset at which the section starts
 	Err    error
 }
 
-func (e *SectionError) Error() string {
+func (e *sectionError) Error() string {
 	if e.Kind == 0 {
 		return fmt.Sprintf("snapshot: at byte %d: %v", e.Offset, e.Err)
 	}
 	return fmt.Sprintf("snapshot: section of kind %d at byte %d: %v", e.Kind, e.Offset, e.Err)
 }
 
-func (e *SectionError) Unwrap() error { return e.Err }
+func (e *sectionError) Unwrap() error { return e.Err }
 
 // Header is the first section of every file or stream.
 type Header struct {

@@ -58,7 +58,7 @@ func NewWriter(w io.Writer, h Header) (*Writer, error) {
 		return nil, fmt.Errorf("snapshot: the time must not be negative, got %d", h.Written)
 	}
 	wr := &Writer{w: w, written: h.Written, specIndexes: map[limit.Spec]uint64{}}
-	wr.write(append([]byte(magic), Version))
+	wr.write(append([]byte(magic), formatVersion))
 	payload := binary.AppendUvarint(nil, uint64(h.Written))
 	payload = binary.AppendUvarint(payload, h.Number)
 	payload = binary.AppendUvarint(payload, uint64(len(h.Node)))
@@ -246,9 +246,9 @@ func (w *Writer) resetSection() {
 	w.lastSpec, w.kind = limit.Spec{}, kindSlot
 }
 
-// Clean writes the clean-shutdown mark, which declares that the file holds the server's complete
+// markCleanStop writes the clean-shutdown mark, which declares that the file holds the server's complete
 // final state.
-func (w *Writer) Clean() error {
+func (w *Writer) markCleanStop() error {
 	w.section(kindClean)
 	return w.err
 }

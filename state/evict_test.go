@@ -338,7 +338,7 @@ func TestLoweredMaxMemory(t *testing.T) {
 	for i := range 5000 {
 		mustDecide(t, s, fmt.Sprint("more", i), perMinute, take(1), start)
 	}
-	if got := s.Stats(); got.EvictedNotFull != evicted || got.MaxMemory != DefaultMaxMemory {
+	if got := s.Stats(); got.EvictedNotFull != evicted || got.MaxMemory != defaultMaxMemory {
 		t.Errorf("evicted below the bound: %+v", got)
 	}
 	checkStore(t, s)

@@ -37,11 +37,11 @@ func (m *memory) adjust(n int64) {
 // excess returns the used bytes minus the ceiling. It is negative if memory is free.
 func (m *memory) excess() int64 { return m.used.Load() - m.ceiling.Load() }
 
-// SetMaxMemory sets the memory limit in bytes; n <= 0 means DefaultMaxMemory. If more is already
+// SetMaxMemory sets the memory limit in bytes; n <= 0 means defaultMaxMemory. If more is already
 // used, growth stops at once, and Sweep gradually evicts buckets down to the limit.
 func (s *Store) SetMaxMemory(n int64) {
 	if n <= 0 {
-		n = DefaultMaxMemory
+		n = defaultMaxMemory
 	}
 	s.memory.mu.Lock()
 	defer s.memory.mu.Unlock()

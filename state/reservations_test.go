@@ -168,7 +168,7 @@ func TestUnusedIDTableIsFreed(t *testing.T) {
 	mustDecide(t, s, "k", perYear, take(1), start)
 	plain := s.memory.used.Load()
 	mustDecide(t, s, "k", perYear, limit.Request{Cost: 1, ID: 1, End: true}, start)
-	later := start + limit.EndedTTL + int64(DefaultSweepIdle)
+	later := start + limit.EndedTTL + int64(defaultSweepIdle)
 	mustDecide(t, s, "k", perYear, take(1), later)
 	if s.Sweep(later, Slots); s.memory.used.Load() != plain {
 		t.Errorf("%d bytes are used, want %d", s.memory.used.Load(), plain)

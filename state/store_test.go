@@ -25,10 +25,10 @@ func TestNewReportsAllInvalidFields(t *testing.T) {
 
 func TestNewFillsInDefaults(t *testing.T) {
 	s := newStore(t)
-	if got := s.Stats().MaxMemory; got != DefaultMaxMemory {
+	if got := s.Stats().MaxMemory; got != defaultMaxMemory {
 		t.Errorf("MaxMemory = %d", got)
 	}
-	if got := s.sweepIdle.Load(); got != DefaultSweepIdle.Nanoseconds() {
+	if got := s.sweepIdle.Load(); got != defaultSweepIdle.Nanoseconds() {
 		t.Errorf("sweepIdle = %d", got)
 	}
 }

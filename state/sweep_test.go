@@ -13,7 +13,7 @@ import (
 )
 
 func TestSweepDeletesFullIdleBuckets(t *testing.T) {
-	idle := DefaultSweepIdle.Nanoseconds()
+	idle := defaultSweepIdle.Nanoseconds()
 	short := limit.Spec{Limit: 1000, Window: second, Burst: 1000} // full after 1 ms
 	for _, tt := range []struct {
 		name  string
@@ -104,7 +104,7 @@ func TestSetSweepIdle(t *testing.T) {
 		{30 * time.Second, false, 30 * second},
 		{-1, true, 30 * second},
 		{2 * time.Hour, false, 7200 * second},
-		{0, false, DefaultSweepIdle.Nanoseconds()},
+		{0, false, defaultSweepIdle.Nanoseconds()},
 		{time.Nanosecond, false, 1},
 	} {
 		if err := s.SetSweepIdle(row.idle); (err != nil) != row.refused {

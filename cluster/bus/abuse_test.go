@@ -16,8 +16,8 @@ func TestServeMalformed(t *testing.T) {
 		wire string
 		want error
 	}{
-		"oversized": {"\x00\x10\x00\x06", ErrFrame},
-		"garbage":   {"GET / HTTP/1.1\r\n\r\n", ErrFrame},
+		"oversized": {"\x00\x10\x00\x06", errFrame},
+		"garbage":   {"GET / HTTP/1.1\r\n\r\n", errFrame},
 		"truncated": {whole[:len(whole)-1], io.ErrUnexpectedEOF},
 		"nothing":   {"", io.EOF},
 	} {
@@ -31,7 +31,7 @@ func TestServeMalformed(t *testing.T) {
 			if _, err := c.Write([]byte(test.wire)); err != nil {
 				t.Fatal(err)
 			}
-			if !errors.Is(test.want, ErrFrame) {
+			if !errors.Is(test.want, errFrame) {
 				c.Close()
 			}
 			if err := next(t, srv.ended); !errors.Is(err, test.want) {
@@ -61,7 +61,7 @@ func TestMalformedAnswer(t *testing.T) {
 	if _, err := peer.Write([]byte("\xff\xff\xff\xff")); err != nil {
 		t.Fatal(err)
 	}
-	if err := next(t, call); !errors.Is(err, ErrOutcomeUnknown) || !errors.Is(err, ErrFrame) {
+	if err := next(t, call); !errors.Is(err, ErrOutcomeUnknown) || !errors.Is(err, errFrame) {
 		t.Errorf("got %v", err)
 	}
 	peer.Close()

@@ -77,9 +77,9 @@ func (b *Bus) addHandshake(raw net.Conn) error {
 	case b.closed():
 		return ErrClosed
 	case len(b.handshaking) >= b.cfg.MaxStrangers:
-		return &RefusedError{Reason: ReasonStrangers, Detail: "too many pending handshakes"}
+		return &refusedError{Reason: ReasonStrangers, Detail: "too many pending handshakes"}
 	case b.hosts[host] >= b.cfg.MaxStrangersPerHost:
-		return &RefusedError{Reason: ReasonHost, Detail: "too many pending handshakes from one host"}
+		return &refusedError{Reason: ReasonHost, Detail: "too many pending handshakes from one host"}
 	}
 	b.handshaking[raw] = host
 	b.hosts[host]++
@@ -104,7 +104,7 @@ func (b *Bus) reportRefused(raw net.Conn, err error) {
 		return
 	}
 	reason := ReasonTLS
-	var refusal *RefusedError
+	var refusal *refusedError
 	switch {
 	case errors.As(err, &refusal):
 		reason = refusal.Reason
@@ -183,26 +183,26 @@ func (b *Bus) checkHello(g *greeting, role Role, own *Identity) error {
 	case g.refusal != nil:
 		return g.refusal
 	case served && !lane.known():
-		return &RefusedError{Reason: ReasonLane, Detail: "no such lane: " + lane.String()}
+		return &refusedError{Reason: ReasonLane, Detail: "no such lane: " + lane.String()}
 	case served && !role.May(lane):
-		return &RefusedError{Reason: ReasonRole, Detail: "a " + role.String() + " may not open lane " + lane.String()}
+		return &refusedError{Reason: ReasonRole, Detail: "a " + role.String() + " may not open lane " + lane.String()}
 	case clustersDiffer(g.hello.Cluster, own.Cluster):
-		return &RefusedError{Reason: ReasonCluster, Detail: "this is cluster " + own.Cluster + ", not " + g.hello.Cluster}
+		return &refusedError{Reason: ReasonCluster, Detail: "this is cluster " + own.Cluster + ", not " + g.hello.Cluster}
 	case g.wanted != "" && g.wanted != own.Node:
-		return &RefusedError{Reason: ReasonNode, Detail: "this is node " + own.Node + ", not " + g.wanted}
+		return &refusedError{Reason: ReasonNode, Detail: "this is node " + own.Node + ", not " + g.wanted}
 	case served && b.lane(lane) == nil:
-		return &RefusedError{Reason: ReasonUnserved, Detail: "lane " + lane.String() + " is not served yet"}
+		return &refusedError{Reason: ReasonUnserved, Detail: "lane " + lane.String() + " is not served yet"}
 	}
 	return b.checkRelease(g.hello.Identity)
 }
 
-// checkRelease returns a *RefusedError if Config.TooOld refuses the peer.
+// checkRelease returns a *refusedError if Config.TooOld refuses the peer.
 func (b *Bus) checkRelease(peer Identity) error {
 	if b.cfg.TooOld == nil {
 		return nil
 	}
 	if reason := b.cfg.TooOld(peer); reason != "" {
-		return &RefusedError{Reason: ReasonVersion, Detail: reason}
+		return &refusedError{Reason: ReasonVersion, Detail: reason}
 	}
 	return nil
 }
@@ -213,7 +213,7 @@ func clustersDiffer(one, other string) bool { return one != "" && other != "" &&
 
 // sendRefusal sends err to an authenticated peer if err is a refusal by this node. It returns err.
 func (b *Bus) sendRefusal(tlsConn *tls.Conn, err error) error {
-	var refusal *RefusedError
+	var refusal *refusedError
 	if errors.As(err, &refusal) && !refusal.ByPeer {
 		// Ignore a failure to send the refusal: the peer may have disconnected already.
 		_ = writeGreeting(tlsConn, &greeting{refusal: refusal})
@@ -224,9 +224,9 @@ func (b *Bus) sendRefusal(tlsConn *tls.Conn, err error) error {
 func asRefusal(err error) error {
 	switch {
 	case errors.Is(err, errVersion):
-		return &RefusedError{Reason: ReasonVersion, Detail: err.Error()}
+		return &refusedError{Reason: ReasonVersion, Detail: err.Error()}
 	case errors.Is(err, errGreeting):
-		return &RefusedError{Reason: ReasonGreeting, Detail: err.Error()}
+		return &refusedError{Reason: ReasonGreeting, Detail: err.Error()}
 	}
 	return err
 }

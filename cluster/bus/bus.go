@@ -69,8 +69,8 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate returns an error that lists every missing or out-of-range field.
-func (c *Config) Validate() error {
+// validate returns an error that lists every missing or out-of-range field.
+func (c *Config) validate() error {
 	return errors.Join(
 		require(c.Identity != nil, "no identity"),
 		require(c.Credentials != nil, "no credentials"),
@@ -114,7 +114,7 @@ type Bus struct {
 // New validates cfg and returns a Bus. Call Serve and Listen to accept connections, and Close to end
 // its goroutines.
 func New(cfg Config) (*Bus, error) {
-	if err := cfg.Validate(); err != nil {
+	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	b := &Bus{

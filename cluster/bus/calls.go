@@ -64,8 +64,8 @@ func DefaultCallLimits() CallLimits {
 	}
 }
 
-// Validate returns an error that lists every out-of-range limit.
-func (l *CallLimits) Validate() error {
+// validate returns an error that lists every out-of-range limit.
+func (l *CallLimits) validate() error {
 	return errors.Join(
 		within("max frame", l.MaxFrame, 0, 1<<29),
 		within("max queue", l.MaxQueue, l.MaxFrame+lengthBytes+headBytes, 1<<30),

@@ -40,7 +40,7 @@ func (c *callee) handle(_ *Conn, kind byte, payload []byte, reply Reply) {
 	}
 	payload = bytes.Clone(payload)
 	switch {
-	case !reply.Wanted():
+	case !reply.wanted():
 		c.received <- payload
 	case kind == kindEcho:
 		reply.Send(payload)

@@ -13,12 +13,12 @@ import (
 // a URI among its subject alternative names.
 const (
 	MarkMember  = "rlserver:member"
-	MarkGateway = "rlserver:gateway"
+	markGateway = "rlserver:gateway"
 )
 
 // FromPEM creates credentials from a certificate, its key and the CA certificates, all in PEM.
 //
-// MarkMember or MarkGateway in a certificate determines the node's role. Certificates without a
+// MarkMember or markGateway in a certificate determines the node's role. Certificates without a
 // marker are refused, because the CA may also sign for other services. Chains are verified at the
 // time that now returns. A listener's certificate must allow server authentication, and a dialer's
 // must allow client authentication.
@@ -54,16 +54,16 @@ func certificateRole(cert *x509.Certificate) (Role, error) {
 	for _, uri := range cert.URIs {
 		marks = append(marks, uri.String())
 	}
-	member, gateway := slices.Contains(marks, MarkMember), slices.Contains(marks, MarkGateway)
+	member, gateway := slices.Contains(marks, MarkMember), slices.Contains(marks, markGateway)
 	switch {
 	case member && gateway:
-		return 0, fmt.Errorf("bus: the certificate states both %s and %s", MarkMember, MarkGateway)
+		return 0, fmt.Errorf("bus: the certificate states both %s and %s", MarkMember, markGateway)
 	case member:
 		return RoleMember, nil
 	case gateway:
 		return RoleGateway, nil
 	}
-	return 0, fmt.Errorf("bus: the certificate states no role: it needs %s or %s as OU or as URI", MarkMember, MarkGateway)
+	return 0, fmt.Errorf("bus: the certificate states no role: it needs %s or %s as OU or as URI", MarkMember, markGateway)
 }
 
 // verifyChain returns a verifier that accepts a certificate if it chains to roots, allows the given

@@ -119,8 +119,8 @@ func TestCertificates(t *testing.T) {
 	}{
 		"member by OU":   {memberCert(), LaneRaft, RoleMember},
 		"member by URI":  {byURI(MarkMember), LaneRaft, RoleMember},
-		"gateway by OU":  {certTemplate(MarkGateway), LaneDecide, RoleGateway},
-		"gateway by URI": {byURI(MarkGateway), LaneSubscribe, RoleGateway},
+		"gateway by OU":  {certTemplate(markGateway), LaneDecide, RoleGateway},
+		"gateway by URI": {byURI(markGateway), LaneSubscribe, RoleGateway},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := startNode(t, withCredentials(ca.credentials(t, memberCert())))
@@ -149,7 +149,7 @@ func TestCertificatesRefused(t *testing.T) {
 		listens bool // the certificate is valid for a listener
 	}{
 		"no role":           {shows: ca.pair(t, certTemplate("ops"))},
-		"both roles":        {shows: ca.pair(t, certTemplate(MarkMember, MarkGateway))},
+		"both roles":        {shows: ca.pair(t, certTemplate(MarkMember, markGateway))},
 		"another authority": {shows: newAuthority(t).pair(t, memberCert())},
 		"expired":           {shows: ca.pair(t, expired)},
 		"a derived key":     {shows: fromSecrets(t).client.Certificates[0]},
@@ -183,7 +183,7 @@ func TestCertificatesRefused(t *testing.T) {
 // A dialer refuses a listener that presents a gateway certificate.
 func TestGatewayListens(t *testing.T) {
 	ca := newAuthority(t)
-	gateway := ca.credentials(t, certTemplate(MarkGateway))
+	gateway := ca.credentials(t, certTemplate(markGateway))
 	gateway.server, gateway.verify = byProto(gateway.client), verifyKeys(nil, "", 0)
 	a, b := startNode(t, withCredentials(gateway)), newDialer(t, withCredentials(ca.credentials(t, memberCert())))
 	if _, err := b.Dial(t.Context(), Target{Addr: a.addr}, LaneDecide); !errors.Is(err, ErrStranger) {
@@ -212,7 +212,7 @@ func TestFromPEM(t *testing.T) {
 	ca := newAuthority(t)
 	cert, key := ca.issue(t, memberCert())
 	plain, plainKey := ca.issue(t, certTemplate("ops"))
-	both, bothKey := ca.issue(t, certTemplate(MarkMember, MarkGateway))
+	both, bothKey := ca.issue(t, certTemplate(MarkMember, markGateway))
 	for name, pems := range map[string][3][]byte{
 		"no certificate":     {nil, key, ca.pem},
 		"another key":        {cert, plainKey, ca.pem},

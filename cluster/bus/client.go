@@ -47,8 +47,8 @@ func DefaultClientConfig() ClientConfig {
 	}
 }
 
-// Validate returns an error that lists every missing or out-of-range field.
-func (c *ClientConfig) Validate() error {
+// validate returns an error that lists every missing or out-of-range field.
+func (c *ClientConfig) validate() error {
 	return errors.Join(
 		require(c.Bus != nil, "the client has no bus"),
 		require(c.Target != nil, "the client has no target"),
@@ -58,7 +58,7 @@ func (c *ClientConfig) Validate() error {
 		positive("silence limit", c.SilenceLimit),
 		positive("first pause", c.FirstPause),
 		positive("longest pause", c.LongestPause),
-		c.Limits.Validate(),
+		c.Limits.validate(),
 	)
 }
 
@@ -80,7 +80,7 @@ type connState struct {
 
 // NewClient returns a Client that connects in the background and reconnects until it is closed.
 func NewClient(cfg ClientConfig) (*Client, error) {
-	if err := cfg.Validate(); err != nil {
+	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(cfg.Bus.stopping)

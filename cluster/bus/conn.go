@@ -93,7 +93,7 @@ func (b *Bus) addConn(c *Conn) error {
 			limit = b.cfg.MaxGateways
 		}
 		if b.accepted[c.peer.Role] >= limit {
-			return &RefusedError{Reason: ReasonBusy, Detail: "too many connections from " + c.peer.Role.String() + "s"}
+			return &refusedError{Reason: ReasonBusy, Detail: "too many connections from " + c.peer.Role.String() + "s"}
 		}
 		b.accepted[c.peer.Role]++
 	}

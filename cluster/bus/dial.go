@@ -17,15 +17,15 @@ type Target struct {
 	Addr string // network address, passed to Config.Dial
 }
 
-// ParseTarget parses "id@address" or "address".
-func ParseTarget(s string) Target {
+// parseTarget parses "id@address" or "address".
+func parseTarget(s string) Target {
 	if node, addr, ok := strings.Cut(s, "@"); ok {
 		return Target{Node: node, Addr: addr}
 	}
 	return Target{Addr: s}
 }
 
-// String formats t in the form that ParseTarget accepts.
+// String formats t in the form that parseTarget accepts.
 func (t Target) String() string {
 	if t.Node == "" {
 		return t.Addr
@@ -35,10 +35,10 @@ func (t Target) String() string {
 
 // Dial opens a connection on a lane. If to.Node is set, Dial refuses any other node, because an
 // address can be reassigned. It returns network errors, ErrStranger, ErrRefusedTLS, a
-// *RefusedError, the error of ctx, or ErrClosed. A failed Dial has sent at most the greeting.
+// *refusedError, the error of ctx, or ErrClosed. A failed Dial has sent at most the greeting.
 func (b *Bus) Dial(ctx context.Context, to Target, lane Lane) (*Conn, error) {
 	if own := b.cfg.Credentials().role; !own.May(lane) {
-		return nil, &RefusedError{Reason: ReasonRole, Detail: "a " + own.String() + " may not open lane " + lane.String()}
+		return nil, &refusedError{Reason: ReasonRole, Detail: "a " + own.String() + " may not open lane " + lane.String()}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -134,11 +134,11 @@ func checkHelloReply(g *greeting, to Target, lane Lane, own *Identity) error {
 	case g.refusal != nil:
 		return g.refusal
 	case g.hello.Lane != lane:
-		return &RefusedError{Reason: ReasonLane, Detail: "the answer is for lane " + g.hello.Lane.String()}
+		return &refusedError{Reason: ReasonLane, Detail: "the answer is for lane " + g.hello.Lane.String()}
 	case clustersDiffer(g.hello.Cluster, own.Cluster):
-		return &RefusedError{Reason: ReasonCluster, Detail: "that is cluster " + g.hello.Cluster + ", not " + own.Cluster}
+		return &refusedError{Reason: ReasonCluster, Detail: "that is cluster " + g.hello.Cluster + ", not " + own.Cluster}
 	case to.Node != "" && g.hello.Node != to.Node:
-		return &RefusedError{Reason: ReasonNode, Detail: "that is node " + g.hello.Node + ", not " + to.Node}
+		return &refusedError{Reason: ReasonNode, Detail: "that is node " + g.hello.Node + ", not " + to.Node}
 	}
 	return nil
 }

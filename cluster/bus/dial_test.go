@@ -101,7 +101,7 @@ func TestTarget(t *testing.T) {
 	expectRefused(t, a, ReasonNode)
 
 	to := Target{Node: nodeA, Addr: a.addr}
-	if got := ParseTarget(to.String()); got != to {
+	if got := parseTarget(to.String()); got != to {
 		t.Errorf("%s was read as %+v", to, got)
 	}
 	theirs := b.listen(t, LaneRaft)

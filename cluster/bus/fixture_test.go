@@ -207,7 +207,7 @@ func expectRefused(tb testing.TB, n *node, want Reason) {
 
 func expectReason(tb testing.TB, err error, want Reason, byPeer bool) {
 	tb.Helper()
-	var refusal *RefusedError
+	var refusal *refusedError
 	if !errors.As(err, &refusal) || refusal.Reason != want || refusal.ByPeer != byPeer {
 		tb.Errorf("got %v, want a refusal because of %s, by the peer: %t", err, want, byPeer)
 	}

@@ -27,8 +27,8 @@ const (
 // oneWay is the call id of requests that expect no reply.
 const oneWay = 0
 
-// ErrFrame means that the peer sent a malformed frame or exceeded MaxFrame. It ends the connection.
-var ErrFrame = errors.New("bus: malformed frame")
+// errFrame means that the peer sent a malformed frame or exceeded MaxFrame. It ends the connection.
+var errFrame = errors.New("bus: malformed frame")
 
 type frame struct {
 	id      uint32
@@ -99,7 +99,7 @@ func (f *frameReader) size() (int, error) {
 	}
 	n := int64(binary.BigEndian.Uint32(f.buf[f.start:]))
 	if n < headBytes || n > int64(headBytes+f.maxPayload) {
-		return 0, fmt.Errorf("%w: %d bytes, must be %d to %d", ErrFrame, n, headBytes, headBytes+f.maxPayload)
+		return 0, fmt.Errorf("%w: %d bytes, must be %d to %d", errFrame, n, headBytes, headBytes+f.maxPayload)
 	}
 	return lengthBytes + int(n), nil
 }

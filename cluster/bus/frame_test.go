@@ -61,9 +61,9 @@ func TestFramesMalformed(t *testing.T) {
 		wire string
 		want error
 	}{
-		"too short":          {"\x00\x00\x00\x04\x00\x00\x00\x00", ErrFrame},
-		"too long":           {"\x00\x00\x00\x10" + strings.Repeat("x", 0x10), ErrFrame},
-		"far too long":       {"\xff\xff\xff\xff", ErrFrame},
+		"too short":          {"\x00\x00\x00\x04\x00\x00\x00\x00", errFrame},
+		"too long":           {"\x00\x00\x00\x10" + strings.Repeat("x", 0x10), errFrame},
+		"far too long":       {"\xff\xff\xff\xff", errFrame},
 		"cut in the length":  {"\x00\x00", io.ErrUnexpectedEOF},
 		"cut in the head":    {"\x00\x00\x00\x05\x00", io.ErrUnexpectedEOF},
 		"cut in the payload": {"\x00\x00\x00\x07\x00\x00\x00\x00\x01x", io.ErrUnexpectedEOF},

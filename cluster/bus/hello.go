@@ -10,13 +10,13 @@ import (
 	"github.com/rlserver/rlserver/internal/base/wire"
 )
 
-// Version is the version of the greeting format. Nodes with different versions refuse each other;
+// greetingVersion is the version of the greeting format. Nodes with different versions refuse each other;
 // compatible extensions use Identity.Level instead.
-const Version = 1
+const greetingVersion = 1
 
 // Size limits of a greeting, in bytes.
 const (
-	MaxCluster = 64  // maximum length of a cluster id
+	maxCluster = 64  // maximum length of a cluster id
 	MaxName    = 128 // maximum length of a node name
 	maxReason  = 200 // maximum length of the text in a refusal
 	maxHello   = 512 // maximum size of an encoded greeting, without its length prefix
@@ -28,17 +28,17 @@ const nodeBytes = 20
 // Identity is a node's description of itself in the greeting. The TLS handshake authenticates only
 // the node's role, not these fields.
 type Identity struct {
-	Cluster string // cluster id of at most MaxCluster bytes; empty if not known yet
+	Cluster string // cluster id of at most maxCluster bytes; empty if not known yet
 	Node    string // permanent node id: 40 lowercase hex digits
 	Name    string // node name chosen by the operator, 1 to MaxName bytes
 	Level   uint32 // feature level that the node supports
 }
 
-// Validate returns an error that lists every field that a greeting cannot encode.
-func (id *Identity) Validate() error {
+// validate returns an error that lists every field that a greeting cannot encode.
+func (id *Identity) validate() error {
 	var errs []error
-	if len(id.Cluster) > MaxCluster {
-		errs = append(errs, fmt.Errorf("bus: a cluster's id must have at most %d bytes, got %d", MaxCluster, len(id.Cluster)))
+	if len(id.Cluster) > maxCluster {
+		errs = append(errs, fmt.Errorf("bus: a cluster's id must have at most %d bytes, got %d", maxCluster, len(id.Cluster)))
 	}
 	if _, err := parseNode(id.Node); err != nil {
 		errs = append(errs, err)
@@ -85,22 +85,22 @@ const (
 type greeting struct {
 	hello   Hello         // the sender's description; Role is not transmitted
 	wanted  string        // node id that the dialer expects; empty accepts any node
-	refusal *RefusedError // nil unless the sender refuses the connection
+	refusal *refusedError // nil unless the sender refuses the connection
 }
 
 var errGreeting = errors.New("bus: malformed greeting")
 
-var errVersion = fmt.Errorf("bus: unsupported greeting version; this node uses version %d", Version)
+var errVersion = fmt.Errorf("bus: unsupported greeting version; this node uses version %d", greetingVersion)
 
 // appendGreeting appends the encoding of g to b. It fails if the identity in g is invalid.
 func appendGreeting(b []byte, g *greeting) ([]byte, error) {
 	start := len(b)
-	b = append(b, 0, 0, Version)
+	b = append(b, 0, 0, greetingVersion)
 	if r := g.refusal; r != nil {
 		b = append(b, kindRefusal, byte(r.Reason))
 		b = append(b, r.Detail[:min(len(r.Detail), maxReason)]...)
 	} else {
-		if err := g.hello.Validate(); err != nil {
+		if err := g.hello.validate(); err != nil {
 			return nil, err
 		}
 		id, err := parseNode(g.hello.Node)
@@ -159,9 +159,9 @@ func parseGreeting(b []byte) (*greeting, error) {
 		if len(b)-1 > maxReason {
 			return nil, errGreeting
 		}
-		return &greeting{refusal: &RefusedError{Reason: Reason(b[0]), Detail: string(b[1:]), ByPeer: true}}, nil
+		return &greeting{refusal: &refusedError{Reason: Reason(b[0]), Detail: string(b[1:]), ByPeer: true}}, nil
 	}
-	if version != Version {
+	if version != greetingVersion {
 		return nil, errVersion
 	}
 	if kind != kindHello {
@@ -182,7 +182,7 @@ func parseGreeting(b []byte) (*greeting, error) {
 	g.hello.Node = hex.EncodeToString(r.Take(nodeBytes))
 	g.hello.Cluster = string(r.Take(int(r.Byte())))
 	g.hello.Name = string(r.Take(int(r.Byte())))
-	if r.End() != nil || g.hello.Validate() != nil {
+	if r.End() != nil || g.hello.validate() != nil {
 		return nil, errGreeting
 	}
 	return g, nil

@@ -16,14 +16,14 @@ var (
 
 func greetings() map[string]*greeting {
 	id := Identity{Cluster: "prod", Node: nodeA, Name: "n1", Level: 3}
-	longest := Identity{Cluster: strings.Repeat("c", MaxCluster), Node: nodeB, Name: strings.Repeat("n", MaxName), Level: 1<<32 - 1}
+	longest := Identity{Cluster: strings.Repeat("c", maxCluster), Node: nodeB, Name: strings.Repeat("n", MaxName), Level: 1<<32 - 1}
 	return map[string]*greeting{
 		"hello":           {hello: Hello{Identity: id, Lane: LaneDecide}},
 		"hello to a node": {hello: Hello{Identity: id, Lane: LaneRaft}, wanted: nodeB},
 		"no cluster yet":  {hello: Hello{Identity: Identity{Node: nodeA, Name: "n"}, Lane: LaneControl}},
 		"longest":         {hello: Hello{Identity: longest, Lane: 255}, wanted: nodeA},
-		"refusal":         {refusal: &RefusedError{Reason: ReasonRole, Detail: "no", ByPeer: true}},
-		"silent refusal":  {refusal: &RefusedError{Reason: 99, ByPeer: true}},
+		"refusal":         {refusal: &refusedError{Reason: ReasonRole, Detail: "no", ByPeer: true}},
+		"silent refusal":  {refusal: &refusedError{Reason: 99, ByPeer: true}},
 	}
 }
 
@@ -100,7 +100,7 @@ func TestGreetingMalformed(t *testing.T) {
 func TestIdentityValidate(t *testing.T) {
 	good := Identity{Node: nodeA, Name: "n"}
 	for name, change := range map[string]func(*Identity){
-		"cluster":    func(id *Identity) { id.Cluster = strings.Repeat("c", MaxCluster+1) },
+		"cluster":    func(id *Identity) { id.Cluster = strings.Repeat("c", maxCluster+1) },
 		"no node":    func(id *Identity) { id.Node = "" },
 		"short node": func(id *Identity) { id.Node = nodeA[1:] },
 		"upper case": func(id *Identity) { id.Node = strings.ToUpper(nodeA) },
@@ -110,11 +110,11 @@ func TestIdentityValidate(t *testing.T) {
 	} {
 		id := good
 		change(&id)
-		if id.Validate() == nil {
+		if id.validate() == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
-	if err := good.Validate(); err != nil {
+	if err := good.validate(); err != nil {
 		t.Error(err)
 	}
 }
@@ -133,7 +133,7 @@ func FuzzGreeting(f *testing.F) {
 		read := wire[:len(wire)-r.Len()]
 		if g.refusal != nil {
 			read = bytes.Clone(read)
-			read[2] = Version // refusals decode with any version, but encode with the current one
+			read[2] = greetingVersion // refusals decode with any version, but encode with the current one
 		}
 		if again := encode(t, g); !bytes.Equal(read, again) {
 			t.Errorf("%q was written as %q", read, again)

@@ -60,7 +60,7 @@ func (b *Bus) deliver(c *Conn) error {
 		return errors.Join(err, c.Close())
 	}
 	accept.KeepAlive(c.raw, b.cfg.KeepAlive)
-	unserved := &RefusedError{Reason: ReasonUnserved, Detail: "the connection was not accepted on lane " + c.peer.Lane.String()}
+	unserved := &refusedError{Reason: ReasonUnserved, Detail: "the connection was not accepted on lane " + c.peer.Lane.String()}
 	l := b.lane(c.peer.Lane)
 	if l == nil {
 		return errors.Join(unserved, c.Close())
@@ -116,7 +116,7 @@ func (l *Listener) Addr() net.Addr { return announcedAddr(l.bus.cfg.Announce) }
 func (l *Listener) DialTimeout(target string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(l.bus.stopping, timeout)
 	defer cancel()
-	c, err := l.bus.Dial(ctx, ParseTarget(target), l.lane)
+	c, err := l.bus.Dial(ctx, parseTarget(target), l.lane)
 	if err != nil {
 		return nil, err
 	}

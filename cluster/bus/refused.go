@@ -52,15 +52,15 @@ func (r Reason) String() string {
 	return "reason " + strconv.Itoa(int(r))
 }
 
-// RefusedError means that this node or the peer refused a connection for a reason other than TLS.
-type RefusedError struct {
+// refusedError means that this node or the peer refused a connection for a reason other than TLS.
+type refusedError struct {
 	Reason Reason
 	Detail string // explanation for log messages
 	ByPeer bool   // true if the peer refused, false if this node did
 }
 
 // Error returns a message with the refusing side and the reason.
-func (e *RefusedError) Error() string {
+func (e *refusedError) Error() string {
 	who := "refused"
 	if e.ByPeer {
 		who = "refused by the peer"
@@ -70,6 +70,6 @@ func (e *RefusedError) Error() string {
 
 // OtherCluster reports whether err means that the two nodes belong to different clusters.
 func OtherCluster(err error) bool {
-	refused, ok := errors.AsType[*RefusedError](err)
+	refused, ok := errors.AsType[*refusedError](err)
 	return ok && refused.Reason == ReasonCluster
 }

@@ -26,7 +26,7 @@ func TestBadGreetingReply(t *testing.T) {
 		"another lane":                   {answer(func(g *greeting) { g.hello.Lane = LaneLease }), ReasonLane, false},
 		"another version":                {strings.Replace(good, "\x01\x01", "\x02\x01", 1), ReasonVersion, false},
 		"garbage":                        {"HTTP/1.1 400 Bad Request\r\n", ReasonGreeting, false},
-		"a refusal":                      {answer(func(g *greeting) { g.refusal = &RefusedError{Reason: 50} }), 50, true},
+		"a refusal":                      {answer(func(g *greeting) { g.refusal = &refusedError{Reason: 50} }), 50, true},
 		"a refusal from a newer version": {"\x00\x05\x09\x02\x33no", 51, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -112,9 +112,9 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// The message of a RefusedError names the reason and escapes the peer's text.
+// The message of a refusedError names the reason and escapes the peer's text.
 func TestRefusedError(t *testing.T) {
-	err := &RefusedError{Reason: ReasonCluster, Detail: "a\nb", ByPeer: true}
+	err := &refusedError{Reason: ReasonCluster, Detail: "a\nb", ByPeer: true}
 	if got, want := err.Error(), `bus: refused by the peer (cluster): "a\nb"`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -126,7 +126,7 @@ func TestParseTarget(t *testing.T) {
 		nodeA + "@host:1":  {Node: nodeA, Addr: "host:1"},
 		nodeA + "@[::1]:1": {Node: nodeA, Addr: "[::1]:1"},
 	} {
-		if got := ParseTarget(text); got != want || got.String() != text {
+		if got := parseTarget(text); got != want || got.String() != text {
 			t.Errorf("%s was read as %+v and written as %s", text, got, got)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // Handler executes a call. It runs on the goroutine or event loop that reads the connection, so slow
-// work must run and reply on another goroutine. It must not retain payload. If reply.Wanted is true, the
+// work must run and reply on another goroutine. It must not retain payload. If reply.wanted is true, the
 // call must be answered exactly once.
 type Handler func(from *Conn, kind byte, payload []byte, reply Reply)
 
@@ -33,7 +33,7 @@ func ServeCalls(l *Listener, cfg ServeConfig) error {
 	if cfg.Handler == nil {
 		return errors.New("bus: no call handler")
 	}
-	if err := cfg.Limits.Validate(); err != nil {
+	if err := cfg.Limits.validate(); err != nil {
 		return err
 	}
 	s := &server{cfg: cfg, conns: make(map[*Conn]struct{})}
@@ -128,7 +128,7 @@ func (a *serverConn) read() error {
 		}
 		a.out.holdWrites()
 		reply := Reply{conn: a, id: f.id}
-		if reply.Wanted() && a.pending.Add(1) > int64(a.server.cfg.Limits.MaxCalls) {
+		if reply.wanted() && a.pending.Add(1) > int64(a.server.cfg.Limits.MaxCalls) {
 			reply.Refuse(errTooManyCalls.Error())
 			continue
 		}
@@ -161,8 +161,8 @@ type Reply struct {
 	id   uint32
 }
 
-// Wanted reports whether the caller expects a reply. It is false for calls made by Client.Send.
-func (r Reply) Wanted() bool { return r.id != oneWay }
+// wanted reports whether the caller expects a reply. It is false for calls made by Client.Send.
+func (r Reply) wanted() bool { return r.id != oneWay }
 
 // Send replies with a copy of payload. If payload exceeds CallLimits.MaxFrame, the caller gets
 // ErrOutcomeUnknown instead.
@@ -183,14 +183,14 @@ func (r Reply) Hold(d time.Duration) {
 }
 
 func (r Reply) finish(kind byte, payload []byte, c Condition) {
-	if r.Wanted() {
+	if r.wanted() {
 		r.conn.pending.Add(-1)
 	}
 	r.add(kind, payload, c)
 }
 
 func (r Reply) add(kind byte, payload []byte, c Condition) {
-	if !r.Wanted() {
+	if !r.wanted() {
 		return
 	}
 	if limit := r.conn.server.cfg.Limits.MaxFrame; len(payload) > limit {

@@ -20,22 +20,22 @@ func newGranter(cfg Config, now int64) granter {
 	}
 }
 
-// grant grants or refuses a lease request, or answers Behind if view does not contain the
+// grant grants or refuses a lease request, or answers behind if view does not contain the
 // requester's registration yet. This node must be registered in view.
-func (g *granter) grant(now int64, from NodeID, r Request, view Replicated, f *testFaults) Answer {
-	a := Answer{Epoch: r.Epoch, Sent: r.Sent}
+func (g *granter) grant(now int64, from NodeID, r Request, view Replicated, f *testFaults) answer {
+	a := answer{Epoch: r.Epoch, Sent: r.Sent}
 	fenced, ok := g.fencedEpochs[from]
 	switch {
 	case view.Applied() < r.Epoch:
-		a.Verdict = Behind
+		a.Verdict = behind
 	case view.Epoch(from) != r.Epoch,
 		ok && fenced >= r.Epoch && !f.ignoreFence,
 		// Refuse a grant that is longer than the node's registered lease time: a restarted voter
 		// uses the registered times to decide when its forgotten grants have expired.
 		r.Lease > view.Lease(from):
-		a.Verdict = Refused
+		a.Verdict = refused
 	default:
-		a.Verdict = Promised
+		a.Verdict = promised
 		g.grantedUntil[from] = max(g.grantedUntil[from], now+g.stretch(r.Lease, f))
 	}
 	return a
@@ -83,5 +83,5 @@ func (g *granter) stretch(d int64, f *testFaults) int64 {
 	if f.noDriftFactor {
 		return d
 	}
-	return g.cfg.Stretch(d)
+	return g.cfg.stretch(d)
 }

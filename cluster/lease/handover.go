@@ -44,7 +44,7 @@ type Act byte
 
 // The actions of a handover, in the order in which they occur.
 const (
-	// ActWait asks the caller to call Next again at the time Due, after Copied or Proposed, or when
+	// ActWait asks the caller to call Next again at dueTime, after Copied or Proposed, or when
 	// the Raft state changes.
 	ActWait Act = iota
 	// ActClose asks the caller to stop starting requests for the slots.
@@ -121,8 +121,8 @@ func NewHandover(cfg HandoverConfig, self NodeID, epoch uint64, to NodeID, slots
 	return &Handover{To: to, Slots: slots, cfg: cfg, self: self, epoch: epoch}
 }
 
-// Due returns the time at which Next must be called again if no other event occurs.
-func (h *Handover) Due() int64 { return h.due }
+// dueTime returns the time at which Next must be called again if no other event occurs.
+func (h *Handover) dueTime() int64 { return h.due }
 
 // Epoch returns the sender's epoch to put in the Copy and in the Move entry.
 func (h *Handover) Epoch() uint64 { return h.epoch }

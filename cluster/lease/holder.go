@@ -95,22 +95,22 @@ func (h *holder) tick(now int64, view Replicated, out *Output) {
 
 // handleAnswer records a voter's reply to a grant request. After a refusal the node registers
 // again; its existing grants remain valid meanwhile.
-func (h *holder) handleAnswer(now int64, from NodeID, a Answer, f *testFaults) {
+func (h *holder) handleAnswer(now int64, from NodeID, a answer, f *testFaults) {
 	if h.epoch == 0 || a.Epoch != h.epoch || a.Sent > now {
 		return
 	}
 	switch a.Verdict {
-	case Promised:
+	case promised:
 		start := a.Sent
 		if f.countFromReceipt {
 			start = now
 		}
 		h.grants[from] = max(h.grants[from], start+h.cfg.Lease)
-	case Refused:
+	case refused:
 		if !h.register {
 			h.reregister(now)
 		}
-	case Behind:
+	case behind:
 		// The voter has not applied this node's registration yet. The next tick asks it again.
 	}
 }

@@ -32,7 +32,7 @@ func newLeader(cfg Config, now int64) *leader {
 func (l *leader) suspects(now int64, view Replicated, lastRequest map[NodeID]int64) []Suspect {
 	var out []Suspect
 	for _, node := range view.Registered() {
-		if now-lastRequest[node] > view.Lease(node)*6/10 && len(out) < MaxList {
+		if now-lastRequest[node] > view.Lease(node)*6/10 && len(out) < maxList {
 			out = append(out, Suspect{Node: node, Epoch: view.Epoch(node)})
 		}
 	}
@@ -41,7 +41,7 @@ func (l *leader) suspects(now int64, view Replicated, lastRequest map[NodeID]int
 
 // handleFenceReply records the epochs that a voter has fenced, and proposes the takeovers that now
 // have a majority.
-func (l *leader) handleFenceReply(now int64, from NodeID, t Testimony, view Replicated, f *testFaults, out *Output) {
+func (l *leader) handleFenceReply(now int64, from NodeID, t testimony, view Replicated, f *testFaults, out *Output) {
 	if t.Epoch == 0 {
 		return
 	}

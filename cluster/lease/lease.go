@@ -15,11 +15,11 @@
 // would keep an expired lease valid. Times of different nodes are never compared.
 package lease
 
-// NodeID is a node's random id, 1 to MaxID bytes long.
+// NodeID is a node's random id, 1 to maxID bytes long.
 type NodeID string
 
-// MaxID is the maximum length of a NodeID, in bytes.
-const MaxID = 64
+// maxID is the maximum length of a NodeID, in bytes.
+const maxID = 64
 
 // Config configures one node. Rho must be equal on all nodes; the other fields may differ.
 // Durations are in nanoseconds.
@@ -46,10 +46,10 @@ func DefaultConfig(self NodeID) Config {
 	}
 }
 
-// Stretch adds the worst-case clock drift to d. It returns how far the fastest allowed clock
+// stretch adds the worst-case clock drift to d. It returns how far the fastest allowed clock
 // advances while the slowest advances by d: d(1+rho)/(1-rho), rounded up. d must be from 0 to
 // one hour.
-func (c Config) Stretch(d int64) int64 {
+func (c Config) stretch(d int64) int64 {
 	const million = 1_000_000
 	slow := million - c.Rho
 	return (d*(million+c.Rho) + slow - 1) / slow

@@ -1,6 +1,6 @@
 package lease
 
-// Message is a lease message (Request, Answer, Poll, Testimony) or a handover message (Copy,
+// Message is a lease message (Request, answer, poll, testimony) or a handover message (Copy,
 // Receipt).
 type Message interface {
 	kind() byte
@@ -9,31 +9,31 @@ type Message interface {
 // Request asks a voter for a lease grant. Every node sends it to every voter.
 type Request struct {
 	Epoch  uint64 // Raft log index of the sender's registration
-	Sent   int64  // the sender's clock before sending, not negative; the Answer echoes it
+	Sent   int64  // the sender's clock before sending, not negative; the answer echoes it
 	Lease  int64  // requested duration of the grant, in nanoseconds
 	Voters uint64 // Raft log index of the sender's voter set; never decreases within an epoch
 }
 
-// Verdict states whether a voter granted a Request.
-type Verdict byte
+// verdict states whether a voter granted a Request.
+type verdict byte
 
 // Possible results of a grant request.
 const (
-	// Promised grants the request: the voter will not vote for a takeover of the node's slots for
+	// promised grants the request: the voter will not vote for a takeover of the node's slots for
 	// the requested duration plus the worst-case clock drift.
-	Promised Verdict = 1
-	// Behind means that the voter has not applied the requester's registration yet.
-	Behind Verdict = 2
-	// Refused means that the voter has fenced the epoch or knows that it has ended. The requester
+	promised verdict = 1
+	// behind means that the voter has not applied the requester's registration yet.
+	behind verdict = 2
+	// refused means that the voter has fenced the epoch or knows that it has ended. The requester
 	// must register again to get further grants.
-	Refused Verdict = 3
+	refused verdict = 3
 )
 
-// Answer is a voter's reply to a grant Request.
-type Answer struct {
+// answer is a voter's reply to a grant Request.
+type answer struct {
 	Epoch   uint64 // copied from Request.Epoch
 	Sent    int64  // copied from Request.Sent
-	Verdict Verdict
+	Verdict verdict
 }
 
 // Suspect identifies a node, with its epoch, that has stopped sending grant requests to the leader.
@@ -42,32 +42,32 @@ type Suspect struct {
 	Epoch uint64
 }
 
-// Poll is the leader's request that a voter fence the suspects: refuse them all further lease
+// poll is the leader's request that a voter fence the suspects: refuse them all further lease
 // grants, so that their slots can be taken over. It also asks which voter set each node uses.
-type Poll struct {
-	Suspects []Suspect // the nodes to fence; at most MaxList
+type poll struct {
+	Suspects []Suspect // the nodes to fence; at most maxList
 }
 
-// Report records which voter set a node uses for its lease, as stated in the node's Request.
-type Report struct {
+// report records which voter set a node uses for its lease, as stated in the node's Request.
+type report struct {
 	Node   NodeID
 	Epoch  uint64
 	Voters uint64
 }
 
-// Testimony is a voter's reply to a Poll. The voter never again grants a lease to the epochs in
+// testimony is a voter's reply to a poll. The voter never again grants a lease to the epochs in
 // Withdrawn. This holds only while Epoch is the voter's current epoch, because a restarted voter
 // has forgotten what it fenced.
-type Testimony struct {
+type testimony struct {
 	Epoch     uint64    // the voter's epoch; 0 if it is unregistered and so fences nothing
-	Withdrawn []Suspect // the epochs that the voter has fenced; at most MaxList
-	Reports   []Report  // the voter set that each node uses; at most MaxList
+	Withdrawn []Suspect // the epochs that the voter has fenced; at most maxList
+	Reports   []report  // the voter set that each node uses; at most maxList
 }
 
 func (Request) kind() byte   { return 1 }
-func (Answer) kind() byte    { return 2 }
-func (Poll) kind() byte      { return 3 }
-func (Testimony) kind() byte { return 4 }
+func (answer) kind() byte    { return 2 }
+func (poll) kind() byte      { return 3 }
+func (testimony) kind() byte { return 4 }
 func (Copy) kind() byte      { return 5 }
 func (Receipt) kind() byte   { return 6 }
 

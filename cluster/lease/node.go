@@ -147,11 +147,11 @@ func (n *Node) receive(now int64, from NodeID, m Message, out *Output) {
 	switch m := m.(type) {
 	case Request:
 		n.handleRequest(now, from, m, out)
-	case Answer:
+	case answer:
 		n.holder.handleAnswer(now, from, m, &n.faults)
-	case Poll:
+	case poll:
 		n.handlePoll(now, from, m, out)
-	case Testimony:
+	case testimony:
 		for _, r := range m.Reports {
 			n.reports.add(r)
 		}
@@ -166,20 +166,20 @@ func (n *Node) receive(now int64, from NodeID, m Message, out *Output) {
 // slots could still be valid.
 func (n *Node) handleRequest(now int64, from NodeID, r Request, out *Output) {
 	n.lastRequest[from] = now
-	n.reports.add(Report{Node: from, Epoch: r.Epoch, Voters: r.Voters})
+	n.reports.add(report{Node: from, Epoch: r.Epoch, Voters: r.Voters})
 	if n.holder.epoch == 0 {
 		return
 	}
 	out.send(from, n.granter.grant(now, from, r, n.view, &n.faults))
 }
 
-// handlePoll answers the leader's Poll. It fences (stops granting leases to) each suspected node
+// handlePoll answers the leader's poll. It fences (stops granting leases to) each suspected node
 // whose grants from this voter have expired, and lists those nodes in the reply.
-func (n *Node) handlePoll(now int64, from NodeID, p Poll, out *Output) {
+func (n *Node) handlePoll(now int64, from NodeID, p poll, out *Output) {
 	if n.view == nil {
 		return
 	}
-	t := Testimony{Epoch: n.holder.epoch, Reports: n.reports.list(n.view)}
+	t := testimony{Epoch: n.holder.epoch, Reports: n.reports.list(n.view)}
 	if t.Epoch != 0 {
 		for _, s := range p.Suspects {
 			if n.granter.fence(now, s, n.view, &n.faults) {
@@ -190,14 +190,14 @@ func (n *Node) handlePoll(now int64, from NodeID, p Poll, out *Output) {
 	out.send(from, t)
 }
 
-// poll sends a Poll to all voters if a node is suspected or a voter change is pending.
+// poll sends a poll to all voters if a node is suspected or a voter change is pending.
 func (n *Node) poll(now int64, out *Output) {
 	n.leader.nextPoll = now + n.cfg.Poll
 	if n.view == nil {
 		return
 	}
 	n.leader.silent = n.leader.suspects(now, n.view, n.lastRequest)
-	p := Poll{Suspects: n.leader.silent}
+	p := poll{Suspects: n.leader.silent}
 	n.leader.rests = len(p.Suspects) == 0 && !n.wantVoterChange
 	if n.leader.rests {
 		return

@@ -2,10 +2,10 @@ package lease
 
 // reports records which voter set each node uses for its lease. A report stays true for the node's
 // whole epoch, so any voter may relay it to the leader.
-type reports map[NodeID]Report
+type reports map[NodeID]report
 
 // add stores r unless a newer report for the same node is already stored.
-func (rs reports) add(r Report) {
+func (rs reports) add(r report) {
 	old, ok := rs[r.Node]
 	if !ok || r.Epoch > old.Epoch || r.Epoch == old.Epoch && r.Voters > old.Voters {
 		rs[r.Node] = r
@@ -21,11 +21,11 @@ func (rs reports) observe(view Replicated) {
 	}
 }
 
-// list returns the reports of up to MaxList registered nodes, for the reply to a Poll.
-func (rs reports) list(view Replicated) []Report {
-	var out []Report
+// list returns the reports of up to maxList registered nodes, for the reply to a poll.
+func (rs reports) list(view Replicated) []report {
+	var out []report
 	for _, node := range view.Registered() {
-		if r, ok := rs[node]; ok && len(out) < MaxList {
+		if r, ok := rs[node]; ok && len(out) < maxList {
 			out = append(out, r)
 		}
 	}

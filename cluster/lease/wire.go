@@ -8,15 +8,15 @@ import (
 	"github.com/rlserver/rlserver/internal/base/wire"
 )
 
-// ErrMessage means that a message is truncated, has trailing bytes, contains an out-of-range value,
+// errMessage means that a message is truncated, has trailing bytes, contains an out-of-range value,
 // or has an unknown kind or version.
-var ErrMessage = errors.New("lease: malformed message")
+var errMessage = errors.New("lease: malformed message")
 
 // wireVersion is the second byte of each message, after its kind.
 const wireVersion = 1
 
-// MaxList is the maximum length of a list of nodes in a message. It equals the maximum cluster size.
-const MaxList = 1024
+// maxList is the maximum length of a list of nodes in a message. It equals the maximum cluster size.
+const maxList = 1024
 
 // maxSlots is the maximum number of slots in a Copy.
 const maxSlots = math.MaxUint16 + 1
@@ -28,11 +28,11 @@ func Encode(b []byte, m Message) []byte {
 	switch m := m.(type) {
 	case Request:
 		b = appendUints(b, m.Epoch, uint64(m.Sent), uint64(m.Lease), m.Voters)
-	case Answer:
+	case answer:
 		b = appendUints(b, m.Epoch, uint64(m.Sent), uint64(m.Verdict))
-	case Poll:
+	case poll:
 		b = appendSuspects(b, m.Suspects)
-	case Testimony:
+	case testimony:
 		b = appendUints(b, m.Epoch)
 		b = appendSuspects(b, m.Withdrawn)
 		b = appendUints(b, uint64(len(m.Reports)))
@@ -56,28 +56,28 @@ func Encode(b []byte, m Message) []byte {
 // Only the Counts field of a Copy shares memory with b.
 func Decode(b []byte) (Message, error) {
 	if len(b) < 2 || b[1] != wireVersion {
-		return nil, ErrMessage
+		return nil, errMessage
 	}
 	r := reader{wire.NewCanonicalReader(b[2:])}
 	var m Message
 	switch b[0] {
 	case Request{}.kind():
 		m = Request{Epoch: r.Uvarint(), Sent: r.nanos(), Lease: r.nanos(), Voters: r.Uvarint()}
-	case Answer{}.kind():
-		m = Answer{Epoch: r.Uvarint(), Sent: r.nanos(), Verdict: r.verdict()}
-	case Poll{}.kind():
-		m = Poll{Suspects: r.suspects()}
-	case Testimony{}.kind():
-		m = Testimony{Epoch: r.Uvarint(), Withdrawn: r.suspects(), Reports: r.reports()}
+	case answer{}.kind():
+		m = answer{Epoch: r.Uvarint(), Sent: r.nanos(), Verdict: r.verdict()}
+	case poll{}.kind():
+		m = poll{Suspects: r.suspects()}
+	case testimony{}.kind():
+		m = testimony{Epoch: r.Uvarint(), Withdrawn: r.suspects(), Reports: r.reports()}
 	case Copy{}.kind():
 		m = Copy{Epoch: r.Uvarint(), Digest: r.Uvarint(), Slots: r.slots(), Counts: r.Rest()}
 	case Receipt{}.kind():
 		m = Receipt{Epoch: r.Uvarint(), Digest: r.Uvarint()}
 	default:
-		return nil, ErrMessage
+		return nil, errMessage
 	}
 	if r.End() != nil {
-		return nil, ErrMessage
+		return nil, errMessage
 	}
 	return m, nil
 }
@@ -103,14 +103,14 @@ type reader struct{ wire.Reader }
 
 func (r *reader) nanos() int64 { return r.AtMost(math.MaxInt64) }
 
-func (r *reader) verdict() Verdict {
-	v := Verdict(r.AtMost(int64(Refused)))
-	r.Require(v >= Promised)
+func (r *reader) verdict() verdict {
+	v := verdict(r.AtMost(int64(refused)))
+	r.Require(v >= promised)
 	return v
 }
 
 func (r *reader) id() NodeID {
-	id := r.Take(int(r.AtMost(MaxID)))
+	id := r.Take(int(r.AtMost(maxID)))
 	r.Require(len(id) > 0)
 	return NodeID(id)
 }
@@ -131,11 +131,11 @@ func readList[T any](r *reader, most int64, size int, read func() T) []T {
 }
 
 func (r *reader) suspects() []Suspect {
-	return readList(r, MaxList, 3, func() Suspect { return Suspect{Node: r.id(), Epoch: r.Uvarint()} })
+	return readList(r, maxList, 3, func() Suspect { return Suspect{Node: r.id(), Epoch: r.Uvarint()} })
 }
 
-func (r *reader) reports() []Report {
-	return readList(r, MaxList, 4, func() Report { return Report{Node: r.id(), Epoch: r.Uvarint(), Voters: r.Uvarint()} })
+func (r *reader) reports() []report {
+	return readList(r, maxList, 4, func() report { return report{Node: r.id(), Epoch: r.Uvarint(), Voters: r.Uvarint()} })
 }
 
 func (r *reader) slots() []SlotVersion {

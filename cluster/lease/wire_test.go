@@ -10,9 +10,9 @@ import (
 func messages() []Message {
 	return []Message{
 		Request{Epoch: 7, Sent: 1, Lease: 1_000_000_000, Voters: 3},
-		Answer{Epoch: 7, Sent: 1, Verdict: Refused},
-		Poll{Suspects: []Suspect{{"a", 1}, {"b", 300}}},
-		Testimony{Epoch: 9, Withdrawn: []Suspect{{"a", 1}}, Reports: []Report{{"c", 4, 2}}},
+		answer{Epoch: 7, Sent: 1, Verdict: refused},
+		poll{Suspects: []Suspect{{"a", 1}, {"b", 300}}},
+		testimony{Epoch: 9, Withdrawn: []Suspect{{"a", 1}}, Reports: []report{{"c", 4, 2}}},
 		Copy{Epoch: 5, Digest: 1 << 63, Slots: []SlotVersion{{0, 1}, {16383, 1 << 40}}, Counts: []byte("counts")},
 		Receipt{Epoch: 5, Digest: 1 << 63},
 	}

@@ -15,7 +15,7 @@ func (p *Pipeline) Allow(key []byte, spec limit.Spec, req limit.Request, now int
 		}
 	}
 	slot := state.Slot(key)
-	version, local, err := p.Locate(slot)
+	version, local, err := p.locate(slot)
 	if err != nil {
 		return nil, nil, err
 	}

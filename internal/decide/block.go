@@ -25,7 +25,7 @@ func (k *check) blocked() bool { return len(k.rules) > 0 && k.rules[0].Blocks() 
 // denyBlocked denies a blocked request. It needs no owner, so it also works while owners are down.
 func (p *Pipeline) denyBlocked(k *check, now int64) *Result {
 	for i := range k.shadowBuckets {
-		p.AvoidDeadlock(k.shadowBuckets[i].Slot)
+		p.avoidDeadlock(k.shadowBuckets[i].Slot)
 	}
 	k.decideBlocks(now)
 	return p.finishCheck(k, SourceOwner, now)

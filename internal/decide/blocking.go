@@ -73,7 +73,7 @@ func (c *blockingCall) end() {
 		c.wakeOrCorrect()
 		return
 	}
-	ResetRequest(&c.about)
+	resetRequest(&c.about)
 	c.usedSlots = c.usedSlots[:0]
 	if c.p.queue.tasks > 0 {
 		c.p.queue.clear() // after an error, it can have unsent requests

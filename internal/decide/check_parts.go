@@ -136,7 +136,7 @@ func (m *remoteCheck) prepareFirstRound() []*ownerPart {
 // its buckets do not fit in one request.
 func (m *remoteCheck) partFor(i, kept int) *ownerPart {
 	slot, node := m.buckets[i].Slot, ""
-	// On the first attempt, a bucket that Locate reported as remote is forwarded even if this
+	// On the first attempt, a bucket that locate reported as remote is forwarded even if this
 	// node now serves its slot. Otherwise it could overtake earlier requests of the pipeline.
 	remote := m.remoteVersions[i] != 0 && m.attempts == 0 || !m.e.Serves(slot)
 	if remote {

@@ -76,8 +76,8 @@ func fieldErrorf(kind error, word, format string, a ...any) error {
 	return &kindError{kind, &limit.ArgError{Arg: word, Msg: fmt.Sprintf(format, a...)}}
 }
 
-// NotServed returns the error for a slot that this node neither serves nor forwards.
-func NotServed(slot uint16) error {
+// notServed returns the error for a slot that this node neither serves nor forwards.
+func notServed(slot uint16) error {
 	return Errorf(ErrNotExecuted, "slot %d is not served by this node at the moment; nothing was charged", slot)
 }
 

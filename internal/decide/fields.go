@@ -32,7 +32,7 @@ type Request struct {
 
 	URI, Address []byte // as sent; see ApplyVisitor
 	Alias        []byte // likewise
-	addressAttr  []byte // backing array of the attribute that SetAddress adds
+	addressAttr  []byte // backing array of the attribute that setAddress adds
 	maxKey       int    // see Visitor
 }
 

@@ -158,7 +158,7 @@ func (s *hitStep) failure(owned bool) error {
 // owner.
 func (c *blockingCall) startHit(index int, h *Hit, op byte, req limit.Request, now int64) error {
 	p, bucket := c.p, h.bucket()
-	_, local, err := p.Locate(bucket.Slot)
+	_, local, err := p.locate(bucket.Slot)
 	if err != nil {
 		return err
 	}

@@ -149,9 +149,9 @@ func validateCost(req limit.Request) error {
 	return nil
 }
 
-// ResetRequest empties about, so that it no longer keeps a client's input alive. It
+// resetRequest empties about, so that it no longer keeps a client's input alive. It
 // keeps the capacity of Attrs.
-func ResetRequest(about *policy.Request) {
+func resetRequest(about *policy.Request) {
 	clear(about.Attrs)
 	*about = policy.Request{Attrs: about.Attrs[:0]}
 }

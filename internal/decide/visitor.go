@@ -40,7 +40,7 @@ type Visitor struct {
 func (r *Request) SetVisitor(v *Visitor, keep func(string) []byte) {
 	r.maxKey = v.MaxKey
 	if v.Address.IsValid() {
-		r.About.Client = r.SetAddress(v.Address)
+		r.About.Client = r.setAddress(v.Address)
 	}
 	if v.Client != "" {
 		r.About.Client = keep(r.bounded(v.Client))
@@ -159,23 +159,23 @@ func (r *Request) applyAddress() error {
 	return nil
 }
 
-// ReadAddress reports whether r.Address is an IP address. If so, it calls SetAddress, and replaces a client
+// ReadAddress reports whether r.Address is an IP address. If so, it calls setAddress, and replaces a client
 // that is the same address by the result.
 func (r *Request) ReadAddress() bool {
 	addr, ok := address.ParseBytes(r.Address)
 	if !ok {
 		return false
 	}
-	key := r.SetAddress(addr)
+	key := r.setAddress(addr)
 	if bytes.Equal(r.About.Client, r.Address) || address.SpellsBytes(r.About.Client, addr) {
 		r.About.Client = key
 	}
 	return true
 }
 
-// SetAddress sets the visitor's address and adds the attribute address, whose value it returns.
+// setAddress sets the visitor's address and adds the attribute address, whose value it returns.
 // That value is valid until Reset.
-func (r *Request) SetAddress(addr netip.Addr) (key []byte) {
+func (r *Request) setAddress(addr netip.Addr) (key []byte) {
 	r.addressAttr = append(r.addressAttr[:0], address.Attr...)
 	if addr.Is4() {
 		r.addressAttr = addr.AppendTo(r.addressAttr) // the same as address.Key, which allocates

@@ -66,7 +66,7 @@ func (w *writes) add(e Edit, v Value) error {
 	case Grant:
 		return w.addGrant(key, v)
 	default:
-		return ErrReset
+		return errReset
 	}
 }
 

@@ -78,7 +78,7 @@ func TestIncompleteChangesCannotBeUndone(t *testing.T) {
 		for range 60 {
 			l.Add(Origin{Batch: batch}, []Edit{recordEdit(1 << 20)})
 		}
-		if c, _ := l.Get(1); !errors.Is(c.Irreversible(), ErrTooLarge) || c.Omitted() != (Counts{Record: omitted}) {
+		if c, _ := l.Get(1); !errors.Is(c.Irreversible(), errTooLarge) || c.Omitted() != (Counts{Record: omitted}) {
 			t.Errorf("batch %q: %v, %v", batch, c.Irreversible(), c.Omitted())
 		}
 	}
@@ -109,7 +109,7 @@ func TestFrequentResetsLeaveQuotas(t *testing.T) {
 	for range 5 {
 		l.AddResets(flood)
 	}
-	if c, _ := l.Get(quota); !errors.Is(c.Irreversible(), ErrReset) || len(changes(&l)) != 1001 {
+	if c, _ := l.Get(quota); !errors.Is(c.Irreversible(), errReset) || len(changes(&l)) != 1001 {
 		t.Errorf("%v, %d changes", c.Irreversible(), len(changes(&l)))
 	}
 }

@@ -9,8 +9,8 @@ import (
 
 // The reasons why a change cannot be undone.
 var (
-	ErrReset     = errors.New("a reset cannot be undone")
-	ErrTooLarge  = errors.New("the history could not keep all of this change, so it cannot be undone")
+	errReset     = errors.New("a reset cannot be undone")
+	errTooLarge  = errors.New("the history could not keep all of this change, so it cannot be undone")
 	ErrForgotten = errors.New("the values of this change were removed, so it cannot be undone")
 )
 
@@ -22,9 +22,9 @@ func (c Change) Irreversible() error {
 	for _, p := range c.parts {
 		switch {
 		case p.class >= quotaResets:
-			return ErrReset
+			return errReset
 		case p.omitted != Counts{}:
-			return ErrTooLarge
+			return errTooLarge
 		}
 	}
 	return nil

@@ -41,7 +41,7 @@ func TestCloseAndReopen(t *testing.T) {
 		if len(n.timers.pending) > 0 {
 			t.Error("a timer is still pending")
 		}
-		if err := n.WaitReady(t.Context()); !errors.Is(err, ErrStopped) {
+		if err := n.WaitReady(t.Context()); !errors.Is(err, errStopped) {
 			t.Errorf("WaitReady after Close: %v", err)
 		}
 	}

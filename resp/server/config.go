@@ -70,14 +70,14 @@ func (c *Config) Validate() error {
 	if err := c.Limits.Validate(); err != nil {
 		errs = append(errs, err)
 	}
-	return errors.Join(append(errs, c.Tuning.Validate(),
+	return errors.Join(append(errs, c.Tuning.validate(),
 		atLeast("handshake timeout", c.HandshakeTimeout, 1),
 		atLeast("keep-alive", c.KeepAlive, 0),
 		atLeast("loops", c.Loops, 0))...)
 }
 
-// Validate returns an error that lists every out-of-range setting.
-func (t *Tuning) Validate() error {
+// validate returns an error that lists every out-of-range setting.
+func (t *Tuning) validate() error {
 	return errors.Join(
 		atLeast("max clients", t.MaxClients, 1),
 		atLeast("max clients per address", t.MaxClientsPerAddr, 0),

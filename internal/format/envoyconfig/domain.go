@@ -7,8 +7,8 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// MaxDepth is the largest number of levels in a domain. A descriptor with more entries matches no rule.
-const MaxDepth = 32
+// maxDepth is the largest number of levels in a domain. A descriptor with more entries matches no rule.
+const maxDepth = 32
 
 // NamePrefix and a domain's name form the key that a user's patterns must match, and the name under which
 // RL.TOP lists the domain's buckets.

@@ -141,7 +141,7 @@ func TestRefusals(t *testing.T) {
 		withNode("key: k, quota_mode: true") + chargeAllowed:                    "line 3: quota_mode cannot be used in a domain with charge: allowed",
 		withNode("key: k") + "- {key: k, value: ''}":                            `line 4: key "k" with no value is at this level twice; the first is in line 3`,
 		withNode("key: k, value: 1") + "---\n" + withNode("key: k, value: '1'"): `line 7: key "k" with value "1" is at this level twice`,
-		nested(MaxDepth + 1):                                                    "line 2: descriptors are nested more than 32 levels deep",
+		nested(maxDepth + 1):                                                    "line 2: descriptors are nested more than 32 levels deep",
 
 		withLimit(""):              "line 3: rate_limit needs a unit (second, minute, hour, day, week, month or year), or unlimited: true",
 		withLimit("unit: seconds"): `line 3: unit must be second, minute, hour, day, week, month or year, got "seconds"`,
@@ -170,7 +170,7 @@ func TestRefusals(t *testing.T) {
 			t.Errorf("%s\ngot  %v\nwant %s", text, err, want)
 		}
 	}
-	parse(t, nested(MaxDepth))
+	parse(t, nested(maxDepth))
 }
 
 func TestWarnings(t *testing.T) {

@@ -20,8 +20,8 @@ const (
 // path is the path of their parent, and depth is 1 at the top.
 func (p *parser) readLevel(d *Domain, l level, list field, path string, depth int) level {
 	for _, item := range p.list(list) {
-		if depth > MaxDepth {
-			p.failf(list.line, "descriptors are nested more than %d levels deep", MaxDepth)
+		if depth > maxDepth {
+			p.failf(list.line, "descriptors are nested more than %d levels deep", maxDepth)
 		}
 		if p.nodes++; p.nodes > maxNodes {
 			p.failf(item.Line, "there are more than %d descriptors, counting every use of an alias", maxNodes)

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// A node's history has one count for each Step of the last HistorySteps. Steps begin at multiples of
+// A node's history has one count for each Step of the last historySteps. Steps begin at multiples of
 // Step in Unix time.
 const (
 	Step         = 10 * time.Second
-	HistorySteps = 90
+	historySteps = 90
 
 	recentSteps = 6               // complete steps in Health.Recent, which also has the current one
 	settleTime  = 2 * time.Second // until the reports of gateways cover the end of a step
@@ -98,7 +98,7 @@ func (r *Recorder) Record(read func() Health) Health {
 	if r.starts == nil || step < r.step-recentSteps { // a starting node may correct its date
 		r.step, r.starts = step, []Counters{{}}
 	}
-	const kept = HistorySteps + 2 // with the current step, and one that has not settled
+	const kept = historySteps + 2 // with the current step, and one that has not settled
 	for range min(step-r.step, kept) {
 		r.starts = append(r.starts, totals)
 	}
@@ -115,15 +115,15 @@ func (r *Recorder) Record(read func() Health) Health {
 	return h
 }
 
-// History adds up the nodes' decisions in the HistorySteps complete steps before now. first is when the
+// History adds up the nodes' decisions in the historySteps complete steps before now. first is when the
 // oldest begins. A node whose clock is wrong by several steps is shifted into place.
-func (r Report) History(now int64) (first time.Time, steps [HistorySteps]Counters) {
-	begin := (now-int64(settleTime))/int64(Step) - HistorySteps
+func (r Report) History(now int64) (first time.Time, steps [historySteps]Counters) {
+	begin := (now-int64(settleTime))/int64(Step) - historySteps
 	for i := range r.Health {
 		h := &r.Health[i]
 		last := h.Now/int64(Step) + (now-h.Now)/int64(Step) - begin
 		for j := range min(len(h.Allowed), len(h.Denied)) {
-			if at := last - int64(len(h.Allowed)-1-j); at >= 0 && at < HistorySteps {
+			if at := last - int64(len(h.Allowed)-1-j); at >= 0 && at < historySteps {
 				steps[at].Allowed += uint64(h.Allowed[j])
 				steps[at].Denied += uint64(h.Denied[j])
 			}

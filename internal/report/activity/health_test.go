@@ -22,7 +22,7 @@ func recordSteady(name string, begin, end time.Duration) (h Health) {
 func TestHistory(t *testing.T) {
 	const now = 2*time.Hour + 5*time.Second
 	old := recordSteady("old", 0, now)
-	if len(old.Allowed) > HistorySteps+2 || old.Recent.Denied != 65 {
+	if len(old.Allowed) > historySteps+2 || old.Recent.Denied != 65 {
 		t.Errorf("%d steps, and %d recent denials", len(old.Allowed), old.Recent.Denied)
 	}
 	// The gateway has changed its member, so that two reports of it arrive.
@@ -36,7 +36,7 @@ func TestHistory(t *testing.T) {
 		t.Errorf("the history begins at %d, want %d", first.UnixNano(), want)
 	}
 	for i, step := range steps {
-		nodes := uint64(max(1, i-(HistorySteps-4)))
+		nodes := uint64(max(1, i-(historySteps-4)))
 		if step.Allowed != 30*nodes || step.Denied != 10*nodes {
 			t.Errorf("step %d has %+v, want the decisions of %d nodes", i, step, nodes)
 		}
@@ -49,7 +49,7 @@ func TestRecorderSurvivesAClockThatJumps(t *testing.T) {
 	for i, now := range []time.Duration{time.Hour, time.Minute, 1000 * time.Hour, 1000 * time.Hour} {
 		h = r.Record(func() Health { return Health{Now: int64(now), Recent: Counters{Panics: uint64(i)}} })
 	}
-	if len(h.Allowed) != HistorySteps+2 || h.Recent.Panics != 1 {
+	if len(h.Allowed) != historySteps+2 || h.Recent.Panics != 1 {
 		t.Errorf("%d steps, and the recent counters %+v", len(h.Allowed), h.Recent)
 	}
 }
@@ -60,7 +60,7 @@ func TestEncodeKeepsTheMembersHealth(t *testing.T) {
 		StartedAt: most, Now: most, Keys: most, Memory: most, MemoryLimit: most, Connections: most,
 		Recent: Counters{}.since(Counters{1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1}),
 	}
-	for range HistorySteps + 2 {
+	for range historySteps + 2 {
 		largest.Allowed = append(largest.Allowed, math.MaxUint32)
 	}
 	largest.Denied = largest.Allowed

@@ -76,9 +76,9 @@ func Distinct(path []byte) Reading {
 	return 1
 }
 
-// CheckDots refuses a result of Of if applications may resolve its dot segments otherwise than
+// checkDots refuses a result of pathOf if applications may resolve its dot segments otherwise than
 // Endpoint does. No reading of the endpoint would then be the path that they serve.
-func CheckDots(method, escaped string) *Error {
+func checkDots(method, escaped string) *Error {
 	if strings.IndexByte(escaped, '.') < 0 && strings.IndexByte(escaped, '%') < 0 {
 		return nil
 	}

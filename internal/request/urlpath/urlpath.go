@@ -14,8 +14,8 @@ type Error struct {
 	Text    string // the target without its query, or the segment with the problem
 }
 
-// Of returns the escaped path of a request target, which may be a whole URL.
-func Of(target string) (string, *Error) {
+// pathOf returns the escaped path of a request target, which may be a whole URL.
+func pathOf(target string) (string, *Error) {
 	escaped := target
 	if end := strings.IndexAny(escaped, "?#"); end >= 0 {
 		escaped = escaped[:end]
@@ -65,11 +65,11 @@ type Target struct {
 const maxSent = 8192
 
 // Normalize reads a visitor's method and target. If they are to be matched loosely, it also applies
-// CheckDots.
+// checkDots.
 func Normalize(method, target string, loose bool) (Target, *Error) {
-	escaped, bad := Of(target)
+	escaped, bad := pathOf(target)
 	if bad == nil && loose {
-		bad = CheckDots(method, escaped)
+		bad = checkDots(method, escaped)
 	}
 	if bad != nil {
 		return Target{}, bad
@@ -79,7 +79,7 @@ func Normalize(method, target string, loose bool) (Target, *Error) {
 	if i := strings.IndexAny(target, "?#"); i >= 0 {
 		fragment, _, _ = strings.Cut(target[i:], "?")
 	}
-	t := Target{Endpoint: Endpoint(method, escaped), Unclean: Unclean(escaped) || fragment != ""}
+	t := Target{Endpoint: endpointOf(method, escaped), Unclean: Unclean(escaped) || fragment != ""}
 	_, normal, _ := strings.Cut(t.Endpoint, " ")
 	if loose && escaped != "*" && (t.Unclean || trimSegments(normal) != normal) {
 		t.Sent = sentPaths(escaped, fragment, normal)
@@ -114,11 +114,11 @@ func isDots(segment string) bool { return segment == "." || segment == ".." }
 
 const connect = "CONNECT"
 
-// Endpoint returns the normalized "METHOD /path" that policies match, given a path that is still
+// endpointOf returns the normalized "METHOD /path" that policies match, given a path that is still
 // escaped. Spellings that http.ServeMux routes alike give the same result, so a client cannot use
 // them to bypass a policy: /%6Cogin and //login become /login, and HEAD becomes GET. Like ServeMux,
 // Endpoint resolves dot segments before decoding and does not clean CONNECT paths.
-func Endpoint(method, escaped string) string {
+func endpointOf(method, escaped string) string {
 	if method == "HEAD" {
 		method = "GET"
 	}

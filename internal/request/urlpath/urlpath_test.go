@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestEndpoint checks that Endpoint normalizes methods and paths as http.ServeMux does.
+// TestEndpoint checks that endpointOf normalizes methods and paths as http.ServeMux does.
 func TestEndpoint(t *testing.T) {
 	mux := http.NewServeMux()
 	for _, pattern := range []string{"POST /api/login", "GET /items/{id}", "GET /items/{id}/parts", "GET /café", "GET /{$}", "/files/"} {
@@ -38,7 +38,7 @@ func TestEndpoint(t *testing.T) {
 		if _, route := mux.Handler(r); route != tc.route {
 			t.Errorf("%s %s is routed to %q, want %q", tc.method, tc.target, route, tc.route)
 		}
-		if got := Endpoint(r.Method, r.URL.EscapedPath()); got != tc.want {
+		if got := endpointOf(r.Method, r.URL.EscapedPath()); got != tc.want {
 			t.Errorf("%s %s: %q, want %q", tc.method, tc.target, got, tc.want)
 		}
 	}
