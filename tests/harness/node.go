@@ -32,6 +32,7 @@ type Node struct {
 
 	Name, Dir  string
 	SecretFile string // empty for a standalone node
+	Program    string // if set, the next start runs this build of rlserver instead of Binary
 
 	Host    string   // if set, the node uses the default ports of this address
 	BusPort string   // if set, the real bus port; other nodes still dial the default port
@@ -81,7 +82,9 @@ func (n *Node) Start(t *testing.T, more ...string) *Node {
 	if n.SecretFile != "" {
 		more = append([]string{"--cluster-secret-file", n.SecretFile, "--bus-addr", anyPort}, more...)
 	}
-	l := launch{name: n.Name, served: n.Served, ip: n.IP, env: slices.Clone(n.Env), namespace: n.Namespace}
+	l := launch{
+		program: n.Program, name: n.Name, served: n.Served, ip: n.IP, env: slices.Clone(n.Env), namespace: n.Namespace,
+	}
 	l.args = append([]string{
 		"--dir", n.Dir, "--node-name", n.Name, "--addr", anyPort, "--admin-addr", anyPort,
 		"--log-format", "json", "--log-level", "info",

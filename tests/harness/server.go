@@ -30,10 +30,19 @@ func MakeCerts(t *testing.T) (dir string) {
 // the caller's RLSERVER_ variables.
 func ServerCommand(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
+	return Command(t, "", args...)
+}
+
+// Command is like ServerCommand for another build of rlserver, such as a release. An empty program is Binary.
+func Command(t *testing.T, program string, args ...string) *exec.Cmd {
+	t.Helper()
 	if servertest.Network(t) != nil {
 		t.Fatal("a process cannot run in simulated time: use Run, StartServer or a Node")
 	}
-	cmd := exec.Command(Binary(t), args...)
+	if program == "" {
+		program = Binary(t)
+	}
+	cmd := exec.Command(program, args...)
 	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "RLSERVER_") }),
 		"GORACE=atexit_sleep_ms=0")
 	cmd.Dir = t.TempDir()
@@ -73,6 +82,7 @@ func StartCommand(t *testing.T, cmd *exec.Cmd) *Server {
 
 // launch describes one start of a server.
 type launch struct {
+	program   string // empty for Binary
 	args, env []string
 	ip        string     // the source of a simulated server's connections
 	namespace *Namespace // nil for the host
@@ -87,7 +97,7 @@ func (l launch) start(t *testing.T) *Server {
 	if servertest.Network(t) != nil {
 		return l.simulate(t)
 	}
-	cmd := ServerCommand(t, append([]string{"--drain-timeout", "5s"}, l.args...)...)
+	cmd := Command(t, l.program, append([]string{"--drain-timeout", "5s"}, l.args...)...)
 	cmd.Env = append(cmd.Env, l.env...)
 	if l.namespace != nil {
 		l.namespace.wrap(cmd)
