@@ -17,6 +17,7 @@ require (
 	github.com/hashicorp/raft v1.8.0
 	// v2.3.1 does not build: it imports go-metrics/compat, which the go-metrics v0.7.0 of raft v1.8.0 lacks.
 	github.com/hashicorp/raft-boltdb/v2 v2.3.0
+	github.com/klauspost/compress v1.20.1
 	github.com/mattn/go-isatty v0.0.14
 	github.com/prometheus/client_golang v1.25.0
 	github.com/redis/rueidis v1.0.79

@@ -1,18 +1,14 @@
 package upgrade_test
 
-import (
-	"crypto/sha256"
-	"encoding/json"
-	"fmt"
-	"strings"
-	"testing"
-	"time"
-)
-
-const planClients = 3 // of each plan, so that the buckets spread over the nodes
+import "fmt"
 
 // billed is a window in the reply of RL.USAGE.
-type billed struct{ Limit, Used, Over, Overage int64 }
+type billed struct{ limit, used, over, overage int }
+
+func (b billed) fields(prefix string) string {
+	const format = "%[1]slimit=%[2]d %[1]sused=%[3]d %[1]sover=%[4]d %[1]soverage=%[5]d"
+	return fmt.Sprintf(format, prefix, b.limit, b.used, b.over, b.overage)
+}
 
 // plan is a yearly quota with COST price, from which a report takes 50 units. Its words change on the billing
 // date, so only the buckets still know the limit and the overage of the bill.
@@ -23,7 +19,7 @@ type plan struct {
 
 	bill, current billed
 	next          billed // the current window after one more report
-	free, report  string // the replies to a peek at each price
+	left          int    // the units that a decision reports before that report
 }
 
 func planTable() []plan {
@@ -31,141 +27,120 @@ func planTable() []plan {
 		{
 			name: "capped", words: [2]string{"LIMIT 100 OVERAGE 500", "LIMIT 120 OVERAGE 90"}, reports: [2]int{5, 3},
 			bill: billed{100, 250, 150, 500}, current: billed{120, 150, 30, 90}, next: billed{120, 200, 80, 90},
-			free: "1 210 60", report: "1 210 10",
+			left: 60,
 		},
 		{
 			name: "unlimited", words: [2]string{"LIMIT 60 OVERAGE unlimited", "LIMIT 70 OVERAGE unlimited"}, reports: [2]int{4, 2},
 			bill: billed{60, 200, 140, -1}, current: billed{70, 100, 30, -1}, next: billed{70, 150, 80, -1},
-			free: "1 1000000000000 999999999900", report: "1 1000000000000 999999999850",
+			left: 999_999_999_900,
 		},
 		{
 			name: "idle", words: [2]string{"LIMIT 40 OVERAGE 300", "LIMIT 80"}, reports: [2]int{3, 0},
 			bill: billed{40, 150, 110, 300}, current: billed{80, 0, 0, 0}, next: billed{80, 50, 0, 0},
-			free: "1 80 80", report: "1 80 30",
+			left: 80,
 		},
 	}
 }
 
-// bills is what a test has stored with feature level 8: prices, overages, bills and buckets of API keys. It is a part
-// of quotas, so that both wait for one billing date. A release without that level has nil, which has no plans.
-type bills struct {
-	prefix string
-	date   time.Time
-}
+func (q *quotas) tier(p plan) string { return q.prefix + "-plan-" + p.name }
 
-// beginBills does all that precedes the billing date. All names start with prefix.
-func beginBills(t *testing.T, bin binaries, members []*node, prefix string, date time.Time) *bills {
-	t.Helper()
-	if bin.level < 8 {
-		return nil
-	}
-	b := &bills{prefix: prefix + "-plan", date: date}
-	tiers := " TIER @-capped TIER @-unlimited TIER @-idle"
-	b.send(t, members[0], "RL.POLICY.SET @-report PRICE 50 ENDPOINT /priced/report"+tiers)
-	b.send(t, members[0], "RL.POLICY.SET @-free PRICE 0 ENDPOINT /priced/free"+tiers)
-	b.send(t, members[0], "RL.POLICY.SET @-keys PER api_key ENDPOINT /keyed LIMIT 100 WINDOW "+window+tiers)
-	b.order(t, members, 0)
-	return b
-}
-
-// finish does all that follows the billing date, and uses two API keys of each client.
-func (b *bills) finish(t *testing.T, members []*node) {
-	t.Helper()
-	if b == nil {
+// beginBills does all that precedes the billing date, if the release has prices and overages.
+func (d *data) beginBills(q *quotas) {
+	d.t.Helper()
+	if d.level < 8 {
 		return
 	}
-	b.each(func(_ plan, client, tier string) {
-		b.send(t, members[0], fmt.Sprintf("RL.CLIENT.SET %[1]s TIER %[2]s APIKEY first-%[1]s APIKEY second-%[1]s", client, tier))
-	})
-	b.order(t, members, 1)
-	owner := owners(t, members)
-	b.each(func(_ plan, client, _ string) {
-		for key, units := range map[string]int{"first-" + client: 7, "second-" + client: 31} {
-			hash := fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(key)))
-			spend(t, owner(hash), units, "RL.CHECK", "visitor", "APIKEY", key, "ENDPOINT", "/keyed")
-		}
-	})
+	var tiers string
+	for _, p := range planTable() {
+		tiers += " TIER " + q.tier(p)
+	}
+	d.tell("RL.POLICY.SET %s-report PRICE 50 ENDPOINT /priced/report %s", q.prefix, tiers)
+	d.tell("RL.POLICY.SET %s-free PRICE 0 ENDPOINT /priced/free %s", q.prefix, tiers)
+	d.tell("RL.POLICY.SET %s-keys PER api_key ENDPOINT /keyed LIMIT 1000 WINDOW %s %s", q.prefix, window, tiers)
+	d.order(q, 0)
+	if d.level >= 9 {
+		d.beginDowngrade(q)
+	}
 }
 
 // order sets the plans and orders the reports of a period, which is 0 before the billing date and 1 after it.
-func (b *bills) order(t *testing.T, members []*node, period int) {
-	t.Helper()
-	const set = "RL.POLICY.SET @-%[1]s TIER @-%[1]s ENDPOINT /priced/* COST price ALGO fixed-window WINDOW 1y ANCHOR %[2]s %[3]s"
+func (d *data) order(q *quotas, period int) {
+	d.t.Helper()
 	for _, p := range planTable() {
-		b.send(t, members[0], fmt.Sprintf(set, p.name, b.date.UTC().Format(anchorLayout), p.words[period]))
+		const words = "ENDPOINT /priced/* COST price ALGO fixed-window WINDOW 1y ANCHOR %s %s"
+		d.policy(q.tier(p), fmt.Sprintf(words, q.date.Format(anchorLayout), p.words[period]))
 	}
-	awaitApplied(t, members)
-	owner := owners(t, members)
-	b.each(func(p plan, client, tier string) {
-		for range p.reports[period] {
-			b.send(t, owner(client), "RL.CHECK "+client+" TIER "+tier+" ENDPOINT /priced/report")
+	for _, p := range planTable() {
+		for _, client := range keys(q.tier(p)) {
+			for range p.reports[period] {
+				d.tell("RL.CHECK %s TIER %s ENDPOINT /priced/report", client, q.tier(p))
+			}
 		}
-	})
+	}
 }
 
-// send sends a command in which @ stands for the prefix. As in spend, a charge must go to the bucket's owner.
-func (b *bills) send(t *testing.T, n *node, command string) {
-	t.Helper()
-	n.retry(t, strings.Fields(strings.ReplaceAll(command, "@", b.prefix))...)
-}
-
-func (b *bills) each(visit func(p plan, client, tier string)) {
-	if b == nil {
+// finishBills does all that follows the billing date, and uses two API keys of each client.
+func (d *data) finishBills(q *quotas) {
+	d.t.Helper()
+	if d.level < 8 {
 		return
 	}
 	for _, p := range planTable() {
-		tier := b.prefix + "-" + p.name
-		for i := range planClients {
-			visit(p, fmt.Sprint(tier, "-", i), tier)
+		for _, client := range keys(q.tier(p)) {
+			d.tell("RL.CLIENT.SET %[1]s TIER %[2]s APIKEY test-key-1-%[1]s APIKEY test-key-2-%[1]s", client, q.tier(p))
 		}
+	}
+	d.order(q, 1)
+	for _, p := range planTable() {
+		for _, client := range keys(q.tier(p)) {
+			report := client + " ENDPOINT /priced/report"
+			usage := func(current billed) step {
+				return step{
+					"RL.USAGE " + report + " PREVIOUS",
+					having("%s %s previous.end_ms=%d", current.fields(""), p.bill.fields("previous."), q.date.UnixMilli()),
+				}
+			}
+			d.before = append(d.before,
+				usage(p.current),
+				step{"RL.CHECK " + client + " ENDPOINT /priced/free PEEK", having("allowed=1 remaining=%d", p.left)},
+				step{"RL.CHECK " + report + " PEEK", having("allowed=1 remaining=%d", p.left-50)})
+			d.changes = append(d.changes, step{"RL.CHECK " + report, having("allowed=1")})
+			d.after = append(d.after, usage(p.next))
+		}
+		for key := range 2 {
+			d.count(1000, "RL.CHECK visitor ENDPOINT /keyed APIKEY test-key-%d-%s", key+1, keys(q.tier(p))[0])
+		}
+	}
+	if d.level >= 9 {
+		d.finishDowngrade(q)
 	}
 }
 
-// check checks every client's windows, prices and API keys through n, and charges nothing.
-func (b *bills) check(t *testing.T, n *node) {
-	t.Helper()
-	b.each(func(p plan, client, _ string) {
-		b.checkWindows(t, n, client, p.bill, p.current)
-		for _, e := range []exchange{
-			{"RL.CHECK " + client + " ENDPOINT /priced/free PEEK", p.free},
-			{"RL.CHECK " + client + " ENDPOINT /priced/report PEEK", p.report},
-			{"RL.CHECK visitor ENDPOINT /keyed COST 0 APIKEY first-" + client, "1 100 93"},
-			{"RL.CHECK visitor ENDPOINT /keyed COST 0 APIKEY second-" + client, "1 100 69"},
-		} {
-			e.check(t, n)
-		}
-	})
+// beginDowngrade moves clients to a smaller plan, after which only the terms in their buckets explain the bill.
+// The window of one client ends on the billing date, and that of the other goes on. A third has a grant that ends.
+func (d *data) beginDowngrade(q *quotas) {
+	d.t.Helper()
+	words := "ALGO fixed-window WINDOW 1y BUCKET " + q.prefix + "-terms"
+	d.policy(q.prefix+"-pro", "LIMIT 1000 OVERAGE 500 "+words)
+	d.policy(q.prefix+"-basic", "LIMIT 100 "+words)
+	d.tell("RL.CLIENT.SET %s-ended TIER %[1]s-pro ANCHOR %s", q.prefix, q.date.Format(anchorLayout))
+	d.tell("RL.CLIENT.SET %s-open TIER %[1]s-pro ANCHOR %s", q.prefix, q.far.Format(anchorLayout))
+	for _, client := range []string{q.prefix + "-ended", q.prefix + "-open"} {
+		d.tell("RL.CHECK %s COST 1200", client)
+		d.tell("RL.CLIENT.SET %s TIER %s-basic", client, q.prefix)
+		d.tell("RL.CHECK %s", client)
+	}
+	d.tell("RL.CLIENT.SET %s-granted TIER %[1]s-pro ANCHOR %s", q.prefix, q.date.Format(anchorLayout))
+	d.tell("RL.GRANT %s-granted 150 POLICY %[1]s-pro", q.prefix)
+	d.tell("RL.CHECK %s-granted COST 1200", q.prefix)
 }
 
-// checkNextReport checks that one more report adds its price to the current window, and leaves the bill as it is.
-// It must follow the last call of check.
-func (b *bills) checkNextReport(t *testing.T, members []*node) {
-	t.Helper()
-	owner := owners(t, members)
-	b.each(func(p plan, client, _ string) {
-		b.send(t, owner(client), "RL.CHECK "+client+" ENDPOINT /priced/report")
-		b.checkWindows(t, owner(client), client, p.bill, p.next)
-	})
-}
-
-func (b *bills) checkWindows(t *testing.T, n *node, client string, bill, current billed) {
-	t.Helper()
-	reply, err := n.retry(t, "RL.USAGE", client, "ENDPOINT", "/priced/report", "PREVIOUS").ToAny()
-	must(t, err)
-	text, err := json.Marshal(reply)
-	must(t, err)
-	var rows []struct {
-		billed
-
-		Previous struct {
-			billed
-
-			EndMS int64 `json:"end_ms"`
-		}
-	}
-	must(t, json.Unmarshal(text, &rows))
-	end := b.date.UnixMilli()
-	if len(rows) != 1 || rows[0].billed != current || rows[0].Previous.billed != bill || rows[0].Previous.EndMS != end {
-		t.Errorf("%s: the usage of %s is %s, want %+v after a bill of %+v until %d", n.name, client, text, current, bill, end)
-	}
+func (d *data) finishDowngrade(q *quotas) {
+	d.t.Helper()
+	bill := billed{limit: 100, used: 1200, over: 200, overage: 500}
+	granted := billed{limit: 1150, used: 1200, over: 50, overage: 500}
+	d.always = append(d.always,
+		step{"RL.USAGE " + q.prefix + "-granted PREVIOUS", having("limit=1000 used=0 %s", granted.fields("previous."))},
+		step{"RL.USAGE " + q.prefix + "-open", having("%s", bill.fields(""))},
+		step{"RL.USAGE " + q.prefix + "-ended PREVIOUS", having("used=0 %s", bill.fields("previous."))})
 }

@@ -1,12 +1,9 @@
 package upgrade_test
 
 import (
-	"cmp"
-	"fmt"
-	"net/http"
-	"regexp"
 	"strings"
-	"testing"
+	"syscall"
+	"time"
 )
 
 // releasedConditions returns the names and conditions of policies for 0.2.0, which compares addresses as text.
@@ -144,68 +141,37 @@ func conditionCases() []conditionCase {
 	}
 }
 
-// testConditions gives two nodes of 0.2.0 the same policies and requests, and upgrades one. It must go on
-// deciding like the other, except that ranges and other spellings of an address match.
-func testConditions(t *testing.T, bin binaries) {
-	t.Helper()
-	t.Parallel()
-	released := newNodes(t, 1, bin.flags()...)[0]
-	upgraded := newNodes(t, 1, bin.flags()...)[0]
-	for _, n := range []*node{released, upgraded} {
-		start(t, bin.released, n)
-		for _, words := range releasedConditions() {
-			n.retry(t, strings.Fields("RL.POLICY.SET "+words+" LIMIT 100 WINDOW "+window)...)
-		}
-		for _, c := range conditionCases() {
-			if policy, _ := n.ask(t, c.request); policy != c.was {
-				t.Errorf("%s: the release chooses %s, want %s", c.request, policy, c.was)
-			}
-		}
+// writeConditions stores policies whose conditions 0.2.0 compares as text, and charges their buckets. The current
+// code must go on deciding as that release does, except that ranges and other spellings of an address match.
+func writeConditions(w writer) {
+	w.t.Helper()
+	c := newProcesses(w.t, w.release, 1)
+	c.start(c.nodes...)
+	for _, words := range releasedConditions() {
+		c.tell("RL.POLICY.SET %s LIMIT 100 WINDOW %s", words, window)
 	}
-	stored := policies(t, upgraded)
-	restart(t, bin.current, upgraded)
-	checkPolicies(t, []*node{upgraded}, stored)
-	for _, c := range conditionCases() {
-		_, wantRemaining := released.ask(t, c.request)
-		if c.now != "" {
-			wantRemaining = "99"
-		}
-		want := cmp.Or(c.now, c.was)
-		if policy, remaining := upgraded.ask(t, c.request); policy != want || remaining != wantRemaining {
-			t.Errorf("%s: %s leaves %s units, want %s and %s", c.request, policy, remaining, want, wantRemaining)
-		}
+	for _, row := range conditionCases() {
+		c.change([]step{{row.fullRequest(), having("policy=%s", row.was)}})
 	}
-	awaitStatus(t, upgraded, "feature_level_used", released.status(t)["feature_level_used"])
+	s := &script{always: c.listed("POLICY", "*"), nodes: c.describeNodes()}
+	c.stop(syscall.SIGTERM, c.nodes...)
+	s.time = time.Now()
+	folder := c.copyDirectories()
+
+	c.start(c.nodes...)
+	for _, row := range conditionCases() {
+		next := c.record(row.fullRequest(), "policy", "remaining")
+		if row.now != "" {
+			next.reply = having("policy=%s remaining=99", row.now)
+		}
+		s.changes = append(s.changes, next)
+	}
+	w.write(folder, s)
 }
 
-// ask sends the request of a conditionCase, and returns the deciding policy and its remaining units.
-func (n *node) ask(t *testing.T, request string) (policy, remaining string) {
-	t.Helper()
-	words := strings.Fields(request)
-	if words[0] == "proxy" {
-		return n.askForwardAuth(t, words[1], words[2])
+func (row conditionCase) fullRequest() string {
+	if strings.HasPrefix(row.request, "proxy ") {
+		return row.request
 	}
-	reply, err := n.retry(t, append([]string{"RL.CHECK"}, words...)...).ToAny()
-	must(t, err)
-	values := strings.Fields(fmt.Sprint(reply))
-	return values[5], values[2]
-}
-
-func (n *node) askForwardAuth(t *testing.T, address, path string) (policy, remaining string) {
-	t.Helper()
-	url, err := n.url("http-addr")
-	must(t, err)
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url+"/v1/forward-auth?client=address", nil)
-	must(t, err)
-	request.Header.Set("X-Forwarded-For", address)
-	request.Header.Set("X-Forwarded-Method", http.MethodGet)
-	request.Header.Set("X-Forwarded-Uri", path)
-	response, err := http.DefaultClient.Do(request)
-	must(t, err)
-	defer response.Body.Close()
-	found := regexp.MustCompile(`^"(.*)";a=(\d+)`).FindStringSubmatch(response.Header.Get("RateLimit"))
-	if found == nil {
-		t.Fatalf("%s %s: %s %v", address, path, response.Status, response.Header)
-	}
-	return found[1], found[2]
+	return "RL.CHECK " + row.request
 }

@@ -1,47 +1,119 @@
 package upgrade_test
 
 import (
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
-// testInit opens a directory of the release's init. The release must then refuse it, because it would forget
-// the proxy's machines.
-func testInit(t *testing.T, bin binaries) {
+// initFolder is where a release writes its folder. Some files name it, so it is the same on every machine.
+const initFolder = "/tmp/rlserver-test-fixture"
+
+// writeInit lets the release write the folder of init. In its script, always has the files that a later run must
+// leave as they are, and after has texts that files must have after that run.
+func writeInit(w writer) {
+	t := w.t
 	t.Helper()
-	dir := t.TempDir()
-	run := func(binary, args string) servertest.Result {
-		words := append([]string{"init", "--out", dir}, strings.Fields(args)...)
-		return servertest.Run(t, exec.Command(filepath.Join(binary, "rlserver"), words...))
+	must(t, os.Mkdir(initFolder, 0o700))
+	defer os.RemoveAll(initFolder)
+	const choices = "--proxy traefik --listen 0.0.0.0:81 --app web:82 192.0.2.5 2001:db8::6 c.example"
+	args := append([]string{"init", "--out", initFolder}, strings.Fields(choices)...)
+	if w.level >= 10 {
+		args = append(args, "--proxy-hosts", "web")
 	}
-	read := func(names ...string) (all string) {
-		for _, name := range names {
-			text, err := os.ReadFile(filepath.Join(dir, name))
-			must(t, err)
-			all += string(text)
+	run(t, w.program, args...)
+
+	// The release passes these values on to the other folders.
+	for _, file := range glob(t, initFolder, "operator/*.secret") {
+		name := strings.TrimSuffix(filepath.Base(file), ".secret")
+		secret := "the-" + name + "-secret-of-a-test-fixture-and-nothing-else\n"
+		must(t, os.WriteFile(filepath.Join(initFolder, file), []byte(secret), 0o600))
+	}
+	run(t, w.program, "init", "--out", initFolder)
+
+	s := &script{time: time.Now()}
+	for _, file := range glob(t, initFolder, "*/*.secret", "*/*.crt", "*/*.key") {
+		s.always = append(s.always, step{file, hashOf(t, initFolder, file)})
+	}
+	for _, file := range glob(t, initFolder, "*/rlserver.conf") {
+		lines := strings.Split(readFile(t, initFolder, file), "\n")
+		settings := slices.DeleteFunc(lines, func(line string) bool { return line == "" || line[0] == '#' })
+		s.after = append(s.after, step{file, strings.Join(settings, "\n")})
+	}
+	s.after = append(s.after,
+		step{"proxy/traefik.yml", "0.0.0.0:81"},
+		step{"proxy/dynamic.yml", "web:82"},
+		step{"operator/deploy", "nodes='192.0.2.5 2001:db8::6 c.example'\nproxies='web'"})
+	w.write(initFolder, s)
+}
+
+// openInit checks that the current code accepts a node's files as they are, takes the folder over, and renews its
+// certificates with the release's CA.
+func openInit(t *testing.T, folder string, s *script) {
+	t.Helper()
+	const host = "c.example"
+	settings := strings.ReplaceAll(readFile(t, folder, host+"/rlserver.conf"), "/etc/rlserver", filepath.Join(folder, host))
+	run(t, "", "check", "--config", servertest.WriteFile(t, "rlserver.conf", settings), "--dir", t.TempDir())
+
+	for range 2 {
+		run(t, "", "init", "--out", folder, "--proxy-hosts", "web")
+		for _, file := range s.always {
+			if hashOf(t, folder, file.request) != file.reply {
+				t.Errorf("%s has changed", file.request)
+			}
 		}
-		return all
-	}
-	if got := run(bin.released, "--proxy traefik --listen 0.0.0.0:81 --app web:82 10.0.0.5 fd00::6 c.example"); got.Exit != 0 {
-		t.Fatalf("%+v", got)
-	}
-	kept := []string{"operator/ca.key", "operator/admin.secret", "fd00__6/server.crt", "fd00__6/cluster.secret", "c.example/rlserver.conf"}
-	before := read(kept...)
-	if got := run(bin.current, "--proxy-hosts web"); got.Exit != 0 || read(kept...) != before {
-		t.Fatalf("got %+v, want the same secrets, certificates and settings", got)
-	}
-	for _, want := range []string{"0.0.0.0:81", "web:82", "nodes='10.0.0.5 fd00::6 c.example'", "proxies='web'"} {
-		if !strings.Contains(read("proxy/traefik.yml", "proxy/dynamic.yml", "operator/deploy"), want) {
-			t.Errorf("the files lack %s", want)
+		for _, file := range s.after {
+			for want := range strings.SplitSeq(file.reply, "\n") {
+				if !strings.Contains(readFile(t, folder, file.request), want) {
+					t.Errorf("%s lacks %s", file.request, want)
+				}
+			}
 		}
 	}
-	before = read("operator/init.json")
-	if got := run(bin.released, "10.0.0.8"); !strings.Contains(got.Stderr, "use a later release") || read("operator/init.json") != before {
-		t.Errorf("got %+v, want a refusal that changes nothing", got)
+
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(readFile(t, folder, "operator/ca.crt")))
+	old := readFile(t, folder, host+"/server.crt")
+	run(t, "", "init", "--out", folder, "--renew")
+	server := filepath.Join(folder, host, "server")
+	renewed, err := tls.LoadX509KeyPair(server+".crt", server+".key")
+	must(t, err)
+	_, err = renewed.Leaf.Verify(x509.VerifyOptions{DNSName: host, Roots: roots})
+	must(t, err)
+	if readFile(t, folder, host+"/server.crt") == old {
+		t.Error("the certificate was not renewed")
 	}
+}
+
+// glob returns the files in a folder that match some patterns, relative to that folder.
+func glob(t *testing.T, folder string, patterns ...string) (files []string) {
+	t.Helper()
+	for _, pattern := range patterns {
+		found, err := fs.Glob(os.DirFS(folder), pattern)
+		must(t, err)
+		files = append(files, found...)
+	}
+	return files
+}
+
+func readFile(t *testing.T, folder, file string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(folder, file))
+	must(t, err)
+	return string(text)
+}
+
+func hashOf(t *testing.T, folder, file string) string {
+	t.Helper()
+	return fmt.Sprintf("sha256=%x", sha256.Sum256([]byte(readFile(t, folder, file))))
 }

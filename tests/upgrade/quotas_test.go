@@ -1,23 +1,14 @@
 package upgrade_test
 
 import (
-	"encoding/json"
+	"cmp"
 	"fmt"
-	"math"
-	"net/http"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"testing"
 	"time"
-
-	"github.com/google/go-cmp/cmp"
-
-	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
-// Each quota has clients of three kinds. All use 100 units before the mistake.
+// Each quota has a client of each kind. All use 100 units before the mistake.
 const (
 	busy  = iota // uses 20 during the mistake, and 10 more after the billing date
 	reset        // does the same, is then reset, and uses 3
@@ -25,12 +16,8 @@ const (
 	kinds
 )
 
-const quotaClients = 3 * kinds // of each quota
-
-const anchorLayout = "2006-01-02T15:04:05"
-
 // count has the units of the current and the previous window.
-type count struct{ used, previous int64 }
+type count struct{ used, previous int }
 
 // quota is a yearly quota, a mistake in it, and the counts of each kind of client.
 type quota struct {
@@ -55,243 +42,157 @@ func quotaTable() []quota {
 	}
 }
 
-// quotas is what a test has stored with feature level 7: a history, kept counts and previous windows. A release
-// without that level has nil, whose methods do nothing.
+func (row quota) wrongAnchor() bool { return row.mistake == "" && !row.billed }
+
+// quotas is the quotas of quotaTable in a cluster, with their kept counts and previous windows.
 type quotas struct {
-	prefix   string
-	mistakes []string // their IDs in the history
-	history  string   // as the release prints it
-	more     int64    // the units from useMore
-	undone   bool
-	bills    *bills
+	prefix    string
+	date, far time.Time // the billing date that passes, and the other one
+	more      int       // how often the test has used one more unit
 }
 
-// makeMistakes stores the quotas of quotaTable and the plans of planTable on members, which may be of any release.
-// All names start with prefix.
-func makeMistakes(t *testing.T, bin binaries, members []*node, prefix string) *quotas {
-	t.Helper()
-	if bin.level < 7 {
-		return nil
-	}
-	// A billing date must pass, and the clock of a release cannot be set. If a busy machine is not ready by
-	// that date, new quotas get a later one.
-	var q *quotas
-	var date time.Time
-	for lead := 4 * time.Second; !time.Now().Before(date); lead *= 2 {
-		q, date = &quotas{prefix: fmt.Sprint(prefix, "-", lead)}, time.Now().Add(lead).Truncate(time.Second)
-		q.begin(t, bin, members, date)
-		q.bills = beginBills(t, bin, members, q.prefix, date)
-	}
-	<-time.After(time.Until(date))
-	q.bills.finish(t, members)
-	q.use(t, members, 10, busy, reset)
-	owner := owners(t, members)
-	q.each(func(row quota, client string, i int) {
-		if i%kinds == reset {
-			owner(client).retry(t, "RL.RESET", client, "POLICY", q.name(row))
+// quotaClient is a client of a quota. Its units are a multiple of those in the table, so that all counts differ.
+type quotaClient struct {
+	row          quota
+	policy, name string
+	kind, factor int
+}
+
+func (q *quotas) clients() (all []quotaClient) {
+	for _, row := range quotaTable() {
+		policy := q.prefix + "-" + row.name
+		for kind, name := range [kinds]string{"busy", "reset", "idle"} {
+			c := quotaClient{row: row, policy: policy, name: policy + "-" + name, kind: kind, factor: len(all) + 1}
+			all = append(all, c)
 		}
-	})
-	q.use(t, members, 3, reset)
+	}
+	return all
+}
+
+// storeQuotas stores the quotas of quotaTable and the plans of planTable, which wait for the same billing date.
+func (d *data) storeQuotas(prefix string) {
+	d.t.Helper()
+	// The clock of a release cannot be set. If a busy machine is not ready by the date, new quotas get a later one.
+	q := new(quotas)
+	var mistakes []mistake
+	for lead := cmp.Or(d.lead, 4*time.Second); !time.Now().Before(q.date); lead *= 2 {
+		date := time.Now().UTC().Add(lead).Truncate(time.Second)
+		q = &quotas{prefix: fmt.Sprint(prefix, "-", lead), date: date, far: farAnchor()}
+		mistakes = d.beginQuotas(q)
+		d.beginBills(q)
+	}
+	d.quotas, d.mistakes = append(d.quotas, q), append(d.mistakes, mistakes...)
+	<-time.After(time.Until(q.date))
+	d.finishBills(q)
+	d.tellAll(q.use(10, busy, reset))
+	clients := slices.DeleteFunc(q.clients(), func(c quotaClient) bool { return c.kind != reset })
+	for _, c := range clients {
+		d.ask(d.owner(c.name), "RL.RESET "+c.name+" POLICY "+c.policy)
+	}
+	d.tellAll(q.use(3, reset))
 	// The history gets a reset a moment later. The short windows' buckets may have been unused.
-	q.each(func(row quota, client string, i int) {
-		if i%kinds == reset && row.mistaken != nil {
-			eventually(t, func() error {
-				return matches(members[0].http(t, http.MethodGet, "/v1/history?name="+client, ""), "units erased")
-			})
+	for _, c := range clients {
+		if c.row.mistaken != nil {
+			d.await(step{"GET /v1/history?name=" + c.name, having("erased:")})
 		}
-	})
-	awaitApplied(t, members)
-	q.history = printHistory(t, bin, members[0], lastChange(t, members[0]))
-	q.check(t, members[0])
-	return q
+	}
 }
 
-// begin does all that precedes the billing date.
-func (q *quotas) begin(t *testing.T, bin binaries, members []*node, date time.Time) {
-	t.Helper()
-	n, soon, far := members[0], date.UTC().Format(anchorLayout), date.UTC().AddDate(0, -6, 0).Format(anchorLayout)
-	set := func(row quota, words string) {
-		anchor := far
-		if row.billed {
-			anchor = soon
-		}
-		command := "RL.POLICY.SET @ TIER @ LIMIT 10000 ALGO fixed-window " + words
-		n.retry(t, strings.Fields(strings.NewReplacer("@anchor", anchor, "@", q.name(row)).Replace(command))...)
+func (c *cluster) tellAll(steps []step) {
+	c.t.Helper()
+	for _, s := range steps {
+		c.tell("%s", s.request)
 	}
-	importAnchors := func(row quota, anchor string) {
-		file := "client,anchor\n"
-		for i := range quotaClients {
-			file += q.client(row, i) + "," + anchor + "\n"
+}
+
+// beginQuotas does all that precedes the billing date.
+func (d *data) beginQuotas(q *quotas) (mistakes []mistake) {
+	d.t.Helper()
+	set := func(row quota, words string) {
+		name, anchor := q.prefix+"-"+row.name, q.far
+		if row.billed {
+			anchor = q.date
 		}
-		run(t, bin.released, "clients", "import", "--url", n.adminURL(t), servertest.WriteFile(t, "clients.csv", file))
+		words = strings.NewReplacer("@anchor", anchor.Format(anchorLayout), "@", name).Replace(words)
+		d.policy(name, "LIMIT 10000 ALGO fixed-window "+words)
+	}
+	importAnchors := func(anchor time.Time) {
+		file := "client,anchor\n"
+		for _, c := range q.clients() {
+			if c.row.wrongAnchor() {
+				file += c.name + "," + anchor.Format(anchorLayout) + "\n"
+			}
+		}
+		d.apply("clients import", "clients.csv", file)
 	}
 
 	for _, row := range quotaTable() {
 		if row.wrongAnchor() {
 			set(row, "WINDOW 1y")
-			importAnchors(row, far)
+			importAnchors(q.far)
 		} else {
 			set(row, "WINDOW 1y ANCHOR @anchor")
 		}
 	}
-	awaitApplied(t, members)
-	q.use(t, members, 100, busy, reset, idle)
+	d.tellAll(q.use(100, busy, reset, idle))
 	for _, row := range quotaTable() {
+		name := q.prefix + "-" + row.name
 		switch {
 		case row.wrongAnchor():
-			importAnchors(row, soon)
+			mistakes = append(mistakes, d.makeMistake(func() { importAnchors(q.date) }, d.listed("CLIENT", name+"-*")))
 		case row.mistake != "":
-			set(row, row.mistake)
-		default:
-			continue
-		}
-		q.mistakes = append(q.mistakes, lastChange(t, n))
-	}
-	awaitApplied(t, members)
-	q.use(t, members, 20, busy, reset)
-}
-
-func (row quota) wrongAnchor() bool { return row.mistake == "" && !row.billed }
-
-func (q *quotas) name(row quota) string { return q.prefix + "-" + row.name }
-
-func (q *quotas) client(row quota, i int) string { return fmt.Sprint(q.name(row), "-", i) }
-
-func (q *quotas) each(visit func(row quota, client string, i int)) {
-	for _, row := range quotaTable() {
-		for i := range quotaClients {
-			visit(row, q.client(row, i), i)
+			mistakes = append(mistakes, d.makeMistake(func() { set(row, row.mistake) }, d.listed("POLICY", name)))
 		}
 	}
+	d.tellAll(q.use(20, busy, reset))
+	return mistakes
 }
 
-// use charges the clients of some kinds. Client i uses i+1 times the units, so that no two have the same count.
-func (q *quotas) use(t *testing.T, members []*node, units int, some ...int) {
-	t.Helper()
-	owner := owners(t, members)
-	q.each(func(row quota, client string, i int) {
-		if slices.Contains(some, i%kinds) {
-			spend(t, owner(client), units*(i+1), "RL.CHECK", client, "TIER", q.name(row))
+// use returns the steps that charge the clients of some kinds.
+func (q *quotas) use(units int, some ...int) (steps []step) {
+	for _, c := range q.clients() {
+		if slices.Contains(some, c.kind) {
+			request := fmt.Sprintf("RL.CHECK %s TIER %s COST %d", c.name, c.policy, units*c.factor)
+			steps = append(steps, step{request, having("allowed=1")})
 		}
-	})
+	}
+	return steps
 }
 
-// useMore charges a unit, which must also reach the kept counts.
-func (q *quotas) useMore(t *testing.T, members []*node) {
-	t.Helper()
-	if q != nil {
-		q.use(t, members, 1, busy, reset)
-		q.more++
-	}
-}
-
-// check checks every client's counts and billing date through n.
-func (q *quotas) check(t *testing.T, n *node) {
-	t.Helper()
-	if q == nil {
-		return
-	}
-	q.bills.check(t, n)
-	q.each(func(row quota, client string, i int) {
-		counts, dateHasPassed := row.mistaken, row.billed || row.wrongAnchor()
-		if q.undone {
-			counts, dateHasPassed = &row.undone, row.billed
+// counts returns every client's counts and billing date, after it has used some more units.
+func (q *quotas) counts(more int, undone bool) (steps []step) {
+	for _, c := range q.clients() {
+		counts, dateHasPassed := c.row.mistaken, c.row.billed || c.row.wrongAnchor()
+		if undone {
+			counts, dateHasPassed = &c.row.undone, c.row.billed
 		}
 		if counts == nil {
-			return
+			continue
 		}
-		want, wantMonths := counts[i%kinds], 6
-		if i%kinds != idle {
-			want.used += q.more
+		want, start := counts[c.kind], q.far
+		if c.kind != idle {
+			want.used += more
 		}
-		want = count{want.used * int64(i+1), want.previous * int64(i+1)}
 		if dateHasPassed {
-			wantMonths = 12
+			start = q.date
 		}
-		if got, months := usageOf(t, n, client, q.name(row)); got != want || months != wantMonths {
-			t.Errorf("%s (undone: %t): %s has %+v for %d months, want %+v for %d", n.name, q.undone, client, got, months, want, wantMonths)
+		previous := "previous=null"
+		if want.previous > 0 {
+			previous = fmt.Sprintf("previous.used=%d previous.end_ms=%d", want.previous*c.factor, start.UnixMilli())
 		}
-	})
+		steps = append(steps, step{
+			fmt.Sprintf("RL.USAGE %s TIER %s PREVIOUS", c.name, c.policy),
+			having("used=%d end_ms=%d %s", want.used*c.factor, yearAfter(start).UnixMilli(), previous),
+		})
+	}
+	return steps
 }
 
-// checkAndUndo checks the history and the counts, undoes the mistakes, and checks that the true counts are back.
-func (q *quotas) checkAndUndo(t *testing.T, bin binaries, members []*node) {
-	t.Helper()
-	if q == nil {
-		return
+// yearAfter returns the end of a yearly window. One that begins on February 29 ends on the 28th.
+func yearAfter(start time.Time) time.Time {
+	end := start.AddDate(1, 0, 0)
+	if end.Day() != start.Day() {
+		return end.AddDate(0, 0, -1)
 	}
-	settle(t, members)
-	last, _, _ := strings.Cut(q.history, " ")
-	for _, n := range members {
-		if diff := cmp.Diff(sameWords(q.history), sameWords(printHistory(t, bin, n, last))); diff != "" {
-			t.Errorf("history of %s (-want +got):\n%s", n.name, diff)
-		}
-	}
-	q.check(t, members[0])
-	q.useMore(t, members)
-	for i, id := range q.mistakes {
-		awaitApplied(t, members)
-		run(t, bin.current, "undo", id, "--url", members[i%len(members)].adminURL(t))
-	}
-	awaitApplied(t, members)
-	q.undone = true
-	q.check(t, members[0])
-	q.useMore(t, members)
-	for _, n := range members {
-		q.check(t, n)
-	}
-	q.bills.checkNextReport(t, members)
-}
-
-// sameWords rewrites the phrases of a history that differ between releases.
-func sameWords(history string) string {
-	history = strings.ReplaceAll(history, "units erased: at least ", "units erased: ") // 0.4.0 does not say it
-
-	// Before 0.7.0, "MODE shadow removed" was "no MODE shadow".
-	return regexp.MustCompile(`( {2}|, )no ([A-Z][^,\n]*)`).ReplaceAllString(history, "$1$2 removed")
-}
-
-// printHistory returns the change with the ID last, and all before it.
-func printHistory(t *testing.T, bin binaries, n *node, last string) string {
-	t.Helper()
-	return run(t, bin.released, "history", "--from", last, "--count", "1000", "--url", n.adminURL(t))
-}
-
-// lastChange returns the ID of the latest change in the history.
-func lastChange(t *testing.T, n *node) string {
-	t.Helper()
-	var history struct{ Changes []struct{ ID json.Number } }
-	must(t, json.Unmarshal([]byte(strings.TrimPrefix(n.http(t, http.MethodGet, "/v1/history", ""), "200 OK")), &history))
-	return history.Changes[0].ID.String()
-}
-
-// usageOf returns a client's counts, and the months until its window ends.
-func usageOf(t *testing.T, n *node, client, tier string) (c count, months int) {
-	t.Helper()
-	reply, err := n.retry(t, "RL.USAGE", client, "TIER", tier, "PREVIOUS").ToAny()
-	must(t, err)
-	text, err := json.Marshal(reply)
-	must(t, err)
-	var rows []struct {
-		Used     int64
-		ResetMS  float64 `json:"reset_ms"`
-		Previous struct{ Used int64 }
-	}
-	if err := json.Unmarshal(text, &rows); err != nil || len(rows) != 1 {
-		t.Fatalf("%s: the usage of %s is %s (%v)", n.name, client, text, err)
-	}
-	const monthMS = 30.4 * 24 * 3600 * 1000
-	return count{rows[0].Used, rows[0].Previous.Used}, int(math.Round(rows[0].ResetMS / monthMS))
-}
-
-// spend charges units exactly once with RL.CHECK or RL.ALLOW. It needs the key's owner, because a forwarded request
-// may be charged although it fails.
-func spend(t *testing.T, owner *node, units int, command ...string) {
-	t.Helper()
-	command = append(command, "COST", strconv.Itoa(units))
-	reply, err := owner.retry(t, command...).ToArray()
-	must(t, err)
-	if allowed, err := reply[0].AsInt64(); err != nil || allowed != 1 {
-		t.Fatalf("%q was denied (%v)", command, err)
-	}
+	return end
 }
