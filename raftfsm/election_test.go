@@ -257,7 +257,6 @@ func (s *memoryStore) DeleteRange(lo, hi uint64) error {
 // survivors describes how startSurvivors runs the nodes.
 type survivors struct {
 	snapshots bool // each node restarts, with its committed entries in a Raft snapshot
-
 }
 
 // startSurvivors runs connected Raft nodes in memory until the test ends. Each string in log is a

@@ -202,8 +202,8 @@ func TestConflictingSettings(t *testing.T) {
 	t.Parallel()
 	limiter := offlineClient(t, client.Options{})
 	for i, rule := range []httplimit.Rule{
-		{URI: true, Limit: client.PerHour(1)},       //nolint:staticcheck // programs still set it
-		{URI: true, Endpoint: httplimit.Route(nil)}, //nolint:staticcheck // likewise
+		{URI: true, Limit: client.PerHour(1)},
+		{URI: true, Endpoint: httplimit.Route(nil)},
 		{Address: &httplimit.Proxies{}, Limit: client.PerHour(1)},
 	} {
 		var failure error

@@ -108,7 +108,9 @@ func secretFileFlags(t *testing.T, name string) [][]string {
 	t.Helper()
 	other := servertest.WriteFile(t, "other", "another-secret-of-the-bus")
 	return [][]string{
-		{"--password-file", name}, {"--admin-password-file", name}, {"--cluster-secret-file", name},
+		{"--password-file", name},
+		{"--admin-password-file", name},
+		{"--cluster-secret-file", name},
 		{"--gateway-secret-file", name, "--cluster-secret-file", other},
 	}
 }

@@ -40,7 +40,7 @@ func TestShareOfAHitResetsInASecond(t *testing.T) {
 	o := newOutage(t)
 	for _, want := range []string{"fallback ok 0", "fallback over 0"} {
 		hits := []decide.Hit{hitOn(1, "a", 2, 1)}
-		err := o.sender.Engine.ChargeEach(t.Context(), hits, policy.OnErrorLocal)
+		err := o.sender.ChargeEach(t.Context(), hits, policy.OnErrorLocal)
 		if err != nil || outcomes(hits) != want || hits[0].ResetMS != 1000 {
 			t.Errorf("got %q with a reset in %d ms, %v; want %q and 1000", outcomes(hits), hits[0].ResetMS, err, want)
 		}

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/base/calendar"
 	"github.com/rlserver/rlserver/internal/base/wire"
@@ -56,8 +55,6 @@ const ChargedEarly byte = 0xff
 
 // MaxSlot is the highest hash slot.
 const MaxSlot = state.Slots - 1
-
-const millisecond = int64(time.Millisecond)
 
 // MaxBuckets is the most buckets in one request. A check with more needs several.
 const MaxBuckets = 16

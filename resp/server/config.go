@@ -70,14 +70,14 @@ func (c *Config) Validate() error {
 	if err := c.Limits.Validate(); err != nil {
 		errs = append(errs, err)
 	}
-	return errors.Join(append(errs, c.Tuning.validate(),
+	return errors.Join(append(errs, c.validateTuning(),
 		atLeast("handshake timeout", c.HandshakeTimeout, 1),
 		atLeast("keep-alive", c.KeepAlive, 0),
 		atLeast("loops", c.Loops, 0))...)
 }
 
-// validate returns an error that lists every out-of-range setting.
-func (t *Tuning) validate() error {
+// validateTuning returns an error that lists every out-of-range setting.
+func (t *Tuning) validateTuning() error {
 	return errors.Join(
 		atLeast("max clients", t.MaxClients, 1),
 		atLeast("max clients per address", t.MaxClientsPerAddr, 0),

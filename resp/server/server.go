@@ -103,7 +103,7 @@ func (s *Server) untrack(ln net.Listener) {
 // Tune changes limits and timeouts at run time. Existing connections stay open even if they exceed
 // the new MaxClients. New timeouts apply to all connections, WriteTimeout from the next write.
 func (s *Server) Tune(t Tuning) error {
-	if err := t.validate(); err != nil {
+	if err := t.validateTuning(); err != nil {
 		return err
 	}
 	s.tuning.Store(&t)

@@ -15,7 +15,7 @@ func (n *Node) ResetClient(ctx context.Context, about *policy.Request) (int64, e
 		return 0, err
 	}
 	request.Now = n.Engine.Config().Clock()
-	view := n.Engine.Policies()
+	view := n.Policies()
 	if _, err := decide.Identify(view, &request); err != nil {
 		return 0, err
 	}
