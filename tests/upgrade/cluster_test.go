@@ -291,15 +291,16 @@ func isDecision(request string) bool {
 
 // tell sends a request that stores something. A decision goes to its key's owner, because a release gives up on
 // a forwarded request after 100 ms, and may have charged it.
-func (c *cluster) tell(format string, args ...any) string {
+func (c *cluster) tell(format string, args ...any) {
 	c.t.Helper()
 	request := fmt.Sprintf(format, args...)
 	if isDecision(request) {
 		c.awaitApplied()
-		return c.ask(c.owner(arguments(request)[1]), request)
+		c.ask(c.owner(arguments(request)[1]), request)
+		return
 	}
 	c.written = true
-	return c.ask(c.members()[0], request)
+	c.ask(c.members()[0], request)
 }
 
 // record returns a request with the reply that it gets now. If fields are named, the reply has only those.

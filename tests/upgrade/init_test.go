@@ -25,7 +25,7 @@ func writeInit(w writer) {
 	t := w.t
 	t.Helper()
 	must(t, os.Mkdir(initFolder, 0o700))
-	defer os.RemoveAll(initFolder)
+	defer func() { must(t, os.RemoveAll(initFolder)) }()
 	const choices = "--proxy traefik --listen 0.0.0.0:81 --app web:82 192.0.2.5 2001:db8::6 c.example"
 	args := append([]string{"init", "--out", initFolder}, strings.Fields(choices)...)
 	if w.level >= 10 {
