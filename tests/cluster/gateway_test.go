@@ -90,7 +90,8 @@ func TestGateway(t *testing.T) {
 
 		n.Kill(t)
 		begun := time.Now()
-		c.Expect(t, "RL.ALLOW other 10 1h", "[:1 :5 :4 :0 :720000]") // without the key's owner, the gateway allows half the limit
+		// Without the key's owner, the gateway allows half the limit. That share ends with the outage, so its reset is short.
+		c.Expect(t, "RL.ALLOW other 10 1h", "[:1 :5 :4 :0 :1000]")
 		if took := time.Since(begun); took > 100*time.Millisecond {
 			t.Errorf("a fallback took %s", took)
 		}

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"html"
 	"io"
@@ -181,9 +182,10 @@ func TestPageUndoesOnlyThePlanThatItHasShown(t *testing.T) {
 
 func TestPageUndoRespectsRights(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
+		digest := fmt.Sprintf("%x", sha256.Sum256([]byte("<ada>"))) // in plain text, it would be refused as a placeholder
 		users := servertest.WriteFile(t, "users.acl", `
 user default on nopass ~* +@all
-user <ada> on ><ada> ~* +@all
+user <ada> on #`+digest+` ~* +@all
 user careful on >careful ~* +@all -rl.client.del
 user reader on >reader ~* +@read
 user billing on >billing ~a* +@read +@clients
