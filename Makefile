@@ -112,7 +112,7 @@ repeat-check: repeat-build ## fail unless a seed takes the same course twice
 
 .PHONY: release-check
 release-check: export TEST_RELEASE_CHECK = 1
-release-check: test-failover test-flood fuzz-short test-all test-faults ## before a release: also run the slow suites that CI leaves out
+release-check: test-failover test-flood repeat-check fuzz-short test-all test-faults ## before a release: also run the slow suites that CI leaves out
 
 .PHONY: race
 race: $(TOOLS)/gotestsum ## test with the race detector, except what scripts/race-skip.txt lists (needs gcc)
