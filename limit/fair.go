@@ -13,11 +13,12 @@ import (
 //	lately given   0   2    45  250  1,000
 //	margin         0  22   106  250    500
 //
-// A client alone thus gets the whole rate from a bucket that stays half full. Twenty greedy clients keep it at a
-// tenth. Without the root they would keep it at a fortieth, and a quiet client's larger request would never fit.
+// No client counts as given more than the bucket has in use. A client alone thus gets the whole rate from a bucket
+// that keeps 390 units. Twenty greedy clients keep it at a tenth. Without the root they would keep it at a fortieth,
+// and a quiet client's larger request would never fit.
 //
 // In TestFairCeiling of tests/cluster, with 2,500 units asked of 1,000 a second, no quiet client is denied, a client
-// alone gets 99.7% of the rate, and the units of two greedy clients differ by 1.8%.
+// alone gets the whole rate, and the units of two greedy clients differ by 1.1%.
 
 const (
 	rootBits   = 30
@@ -38,29 +39,34 @@ type Given struct {
 	Until int64 // when it has faded, in Unix nanoseconds
 }
 
-// Plus returns g after a charge of units under spec. Negative units were returned.
-func (g Given) Plus(spec Spec, now, units int64) Given {
-	part := product(min(max(units, -units), spec.Burst), wholeBurst).ceilQuo(spec.Burst)
+// Plus returns g after a charge of units to a bucket that had used units in use. Negative units were returned.
+func (g Given) Plus(spec Spec, now, used, units int64) Given {
+	part := spec.partOf(max(units, -units))
 	if units < 0 {
 		part = -part
 	}
-	part += g.partAt(&spec, now)
+	part += g.partAt(&spec, now, used)
 	return Given{Part: min(max(part, 0), wholeBurst), Until: addSat(now, spec.refillTime())}
 }
 
-// partAt returns what is left of g.Part at now.
-func (g Given) partAt(spec *Spec, now int64) int64 {
+// partOf returns units >= 0 as a Given.Part.
+func (s *Spec) partOf(units int64) int64 {
+	return product(min(units, s.Burst), wholeBurst).ceilQuo(s.Burst)
+}
+
+// partAt returns what is left of g.Part at now, when the bucket has used units in use.
+func (g Given) partAt(spec *Spec, now, used int64) int64 {
 	if now >= g.Until {
 		return 0
 	}
 	fading := spec.refillTime()
 	part, _ := product(g.Part, min(g.Until-now, fading)).quoRem(fading)
-	return part
+	return min(part, spec.partOf(used))
 }
 
 // margin returns the units that a request of g's client must leave in the bucket, at most half of the burst.
-func (g Given) margin(spec *Spec, now int64) int64 {
-	units, _ := product(spec.Burst, squareRoot(g.partAt(spec, now))).quoRem(2 << rootBits)
+func (g Given) margin(spec *Spec, now, used int64) int64 {
+	units, _ := product(spec.Burst, squareRoot(g.partAt(spec, now, used))).quoRem(2 << rootBits)
 	return units
 }
 
@@ -76,8 +82,14 @@ func squareRoot(n int64) int64 {
 	return root
 }
 
+// UsedSince is Used for a bucket that DecideSince converts from stored to spec.
+func UsedSince(stored, spec Spec, b *Bucket, charged, now int64) int64 {
+	return Used(spec, new(rebased(stored, spec, *b, charged, now)), now)
+}
+
 // PeekFair is a peek of DecideSince at a token bucket, for a new request with a cost above 0. given belongs to the
 // request's client. Remaining is the highest cost that the client's next request may have.
+// AtMost grants as many units as requests for one unit each would get.
 func PeekFair(stored, spec Spec, b *Bucket, charged, now int64, req Request, given Given) Decision {
 	req = Request{Cost: req.Cost, AtMost: req.AtMost, Peek: true}
 	peek := func(at, margin int64) (d Decision) {
@@ -87,15 +99,17 @@ func PeekFair(stored, spec Spec, b *Bucket, charged, now int64, req Request, giv
 		d.Limit = spec.Burst
 		return d
 	}
-	margin := given.margin(&spec, now)
+	used := UsedSince(stored, spec, b, charged, now)
+	margin := given.margin(&spec, now, used)
 	d := peek(now, margin)
+	marginAfter := func(units int64) int64 { return given.Plus(spec, now, used, units).margin(&spec, now, used+units) }
+	if req.AtMost && d.Allowed > 0 {
+		free := d.Allowed + d.Remaining + margin
+		req.Cost = int64(sort.Search(int(d.Allowed), func(n int) bool { return free-int64(n) <= marginAfter(int64(n)) }))
+		d = peek(now, margin)
+	}
 	if d.Allowed > 0 {
-		granted := req.Cost
-		if req.AtMost {
-			granted = d.Allowed
-		}
-		nextMargin := given.Plus(spec, now, granted).margin(&spec, now)
-		d.Remaining = max(d.Remaining+margin-nextMargin, 0)
+		d.Remaining = max(d.Remaining+margin-marginAfter(req.Cost), 0)
 		return d
 	}
 	if d.WaitMS == never {
@@ -108,7 +122,7 @@ func PeekFair(stored, spec Spec, b *Bucket, charged, now int64, req Request, giv
 	rest := max(toMS(min(spec.refillTime()/restParts, maxRest)), 1)
 	beyondRest := sort.Search(int(max(d.WaitMS-rest, 0)), func(moreMS int) bool {
 		at := addSat(now, (rest+int64(moreMS))*1_000_000)
-		return peek(at, given.margin(&spec, at)).Allowed > 0
+		return peek(at, given.margin(&spec, at, UsedSince(stored, spec, b, charged, at))).Allowed > 0
 	})
 	d.WaitMS = rest + int64(beyondRest)
 	d.ResetMS = max(d.ResetMS, d.WaitMS)

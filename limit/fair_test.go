@@ -1,6 +1,7 @@
 package limit_test
 
 import (
+	"math"
 	"math/big"
 	"testing"
 
@@ -23,16 +24,17 @@ func (f *fairBucket) peek(client int, now int64, req limit.Request) limit.Decisi
 func (f *fairBucket) ask(t rapid.TB, client int, now int64, req limit.Request) limit.Decision {
 	t.Helper()
 	d := f.peek(client, now, req)
-	if d.Allowed == 0 {
+	if d.Allowed == 0 || req.Peek {
 		return d
 	}
 	if req.AtMost {
 		req = limit.Request{Cost: d.Allowed}
 	}
+	used := limit.Used(f.spec, &f.bucket, now)
 	if plain, _ := limit.Decide(f.spec, f.spec, &f.bucket, now, req); plain.Allowed == 0 {
 		t.Fatalf("%+v passes beyond the ceiling: %+v", req, plain)
 	}
-	f.given[client] = f.given[client].Plus(f.spec, now, req.Cost)
+	f.given[client] = f.given[client].Plus(f.spec, now, used, req.Cost)
 	return d
 }
 
@@ -47,10 +49,11 @@ func TestFairTrace(t *testing.T) {
 	}{
 		{noisy, 0, limit.Request{Cost: 250}, limit.Decision{Allowed: 1, Remaining: 500, ResetMS: 250}},
 		{noisy, 0, limit.Request{Cost: 501}, limit.Decision{Remaining: 500, WaitMS: 63, ResetMS: 250}},
-		{noisy, 0, limit.Request{Cost: 900, AtMost: true}, limit.Decision{Allowed: 500, ResetMS: 750}},
-		// After 150 ms the bucket holds 400, and the margin has faded from 433 to 399.
-		{noisy, 0, limit.Request{Cost: 1}, limit.Decision{WaitMS: 150, ResetMS: 750}},
-		{noisy, 0, limit.Request{Cost: 1000}, limit.Decision{WaitMS: 1000, ResetMS: 1000}},
+		{noisy, 0, limit.Request{Cost: 900, AtMost: true, Peek: true}, limit.Decision{Allowed: 360, ResetMS: 610}},
+		{noisy, 0, limit.Request{Cost: 500}, limit.Decision{Allowed: 1, ResetMS: 750}},
+		// After 141 ms the bucket holds 391, and the margin has fallen from 433 to 390.
+		{noisy, 0, limit.Request{Cost: 1}, limit.Decision{WaitMS: 141, ResetMS: 750}},
+		{noisy, 0, limit.Request{Cost: 1000}, limit.Decision{WaitMS: 750, ResetMS: 750}},
 		{noisy, 0, limit.Request{Cost: 1001}, limit.Decision{WaitMS: -1, ResetMS: 750}},
 		{quiet, 0, limit.Request{Cost: 40}, limit.Decision{Allowed: 1, Remaining: 111, ResetMS: 790}},
 		{noisy, 1000, limit.Request{Cost: 1000}, limit.Decision{Allowed: 1, ResetMS: 1000}},
@@ -62,14 +65,15 @@ func TestFairTrace(t *testing.T) {
 	}
 }
 
-// marginOf is the rule in the manual's words: half the root of the burst times what was lately given.
-func marginOf(spec limit.Spec, given limit.Given, now int64) float64 {
+// marginOf is the rule in the manual's words: half the root of the burst times what was lately given,
+// which is at most what the bucket has in use.
+func marginOf(spec limit.Spec, given limit.Given, now, used int64) float64 {
 	number := func(n int64) *big.Float { return new(big.Float).SetPrec(200).SetInt64(n) }
 	fading := limit.FullIn(spec, new(limit.Spent(spec, 0)), 0)
 	part := number(given.Part)
 	part.Mul(part, number(max(given.Until-now, 0))).Quo(part, number(fading)).Quo(part, number(1<<60))
 	margin, _ := part.Sqrt(part).Mul(part, number(spec.Burst)).Float64()
-	return margin / 2
+	return min(margin, math.Sqrt(float64(used)*float64(spec.Burst))) / 2
 }
 
 func TestFairProperties(t *testing.T) {
@@ -82,7 +86,8 @@ func TestFairProperties(t *testing.T) {
 			now += rapid.Int64Range(0, min(fading, limit.MaxWindow)/8).Draw(t, "pause")
 			client := rapid.IntRange(1, 3).Draw(t, "client")
 			req := limit.Request{Cost: rapid.Int64Range(1, f.spec.Burst).Draw(t, "cost")}
-			spare := float64(limit.Remaining(f.spec, &f.bucket, now)-req.Cost) - marginOf(f.spec, f.given[client], now)
+			used := limit.Used(f.spec, &f.bucket, now)
+			spare := float64(f.spec.Burst-used-req.Cost) - marginOf(f.spec, f.given[client], now, used)
 			d := f.ask(t, client, now, req)
 			passes := func(afterMS, cost int64) bool {
 				return f.peek(client, now+afterMS*1e6, limit.Request{Cost: cost}).Allowed > 0
@@ -102,14 +107,14 @@ func TestFairProperties(t *testing.T) {
 
 func TestGivenStaysWithinTheBurst(t *testing.T) {
 	spec := mustSpec(t, limit.TokenBucket, 100, 1e9, 0)
-	all := limit.Given{}.Plus(spec, 5e9, 100)
-	if got := all.Plus(spec, 5e9, limit.MaxUnits); got != all {
+	all := limit.Given{}.Plus(spec, 5e9, 0, 100)
+	if got := all.Plus(spec, 5e9, 100, limit.MaxUnits); got != all {
 		t.Errorf("after a debt: %+v, want %+v", got, all)
 	}
-	if got := all.Plus(spec, 5e9, -limit.MaxUnits); got.Part != 0 {
+	if got := all.Plus(spec, 5e9, 100, -limit.MaxUnits); got.Part != 0 {
 		t.Errorf("after a return of more than was given: %+v", got)
 	}
-	if got := all.Plus(spec, 0, 0); got.Part != all.Part {
+	if got := all.Plus(spec, 0, 100, 0); got.Part != all.Part {
 		t.Errorf("after the clock went back: %+v", got)
 	}
 }

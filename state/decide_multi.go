@@ -28,7 +28,7 @@ type part struct {
 	charges bool          // the bucket changes if the request is allowed
 	idState limit.IDState // whether the request ID was unknown, in flight or ended before this call
 
-	share uint64 // the hash of Ask.Share with its highest bit set, or 0 without one
+	share uint64 // the shareHash of Ask.Share, or 0 without one
 
 	penalty      int64 // Ask.Penalty
 	trial        bool  // Ask.Trial
@@ -65,7 +65,7 @@ func (s *Store) decideMulti(holder *Held, how taking, asks []Ask, req limit.Requ
 		s.setPolicyArgs(&p.decideArgs, &asks[i], holder, &req, now)
 		p.penalty, p.trial = asks[i].Penalty, asks[i].Trial
 		if share := asks[i].Share; share != nil {
-			p.share = s.hash(share) | 1<<63
+			p.share = s.shareHash(share)
 		}
 		isSame := func(other Ask) bool { return other.Slot == asks[i].Slot && string(other.Key) == string(p.key) }
 		if slices.ContainsFunc(asks[:i], isSame) {

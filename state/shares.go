@@ -14,29 +14,46 @@ const (
 	shareWays = 8
 )
 
-// shareTable holds what up to 131,072 clients of fair buckets were lately given, in 3.1 MiB. It is neither saved nor
+// shareTable holds what up to 131,072 clients of fair buckets were lately given, in 4.1 MiB. It is neither saved nor
 // replicated. A share's keyed hash selects a set. If that is full, the share with the smallest part is forgotten,
 // so its client counts as quiet. No client is ever judged by what another was given.
+//
+// Each bucket also has a share under its own hash, which holds its current round. That share gets every charge, so
+// it is forgotten last.
 type shareTable [shareSets]shareSet
 
 type shareSet struct {
 	mu     sync.Mutex
 	hashes [shareWays]uint64
-	given  [shareWays]limit.Given
+	given  [shareWays]share
 }
 
-func (t *shareTable) get(hash uint64) limit.Given {
+// share is what was given in one round of a bucket. A new round begins when the bucket is full, for whatever reason,
+// or gets another rate. What was given in earlier rounds no longer counts.
+type share struct {
+	limit.Given
+	round uint64
+}
+
+func (s share) in(round uint64) limit.Given {
+	if s.round != round {
+		return limit.Given{}
+	}
+	return s.Given
+}
+
+func (t *shareTable) get(hash uint64) share {
 	set := &t[hash%shareSets]
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	if way := slices.Index(set.hashes[:], hash); way >= 0 {
 		return set.given[way]
 	}
-	return limit.Given{}
+	return share{}
 }
 
-// add records a charge of units, or their return if they are negative.
-func (t *shareTable) add(hash uint64, spec limit.Spec, now, units int64) {
+// add records a charge of units, or their return if they are negative. used is as in limit.Given.Plus.
+func (t *shareTable) add(hash, round uint64, spec limit.Spec, now, used, units int64) {
 	set := &t[hash%shareSets]
 	set.mu.Lock()
 	defer set.mu.Unlock()
@@ -46,9 +63,33 @@ func (t *shareTable) add(hash uint64, spec limit.Spec, now, units int64) {
 	}
 	if way < 0 {
 		way = set.smallest(now)
-		set.hashes[way], set.given[way] = hash, limit.Given{}
+		set.hashes[way], set.given[way] = hash, share{}
 	}
-	set.given[way] = set.given[way].Plus(spec, now, units)
+	set.given[way] = share{set.given[way].in(round).Plus(spec, now, used, units), round}
+}
+
+// giveBack records that units have returned to the bucket without a decision.
+func (t *shareTable) giveBack(hash uint64, spec limit.Spec, now, units int64) {
+	t.add(hash, t.get(hash).round, spec, now, spec.Burst, -units)
+}
+
+// RefundShare takes units that RefundPolicy has returned to a bucket off ask.Share, if there is one.
+func (s *Store) RefundShare(ask *Ask, units, now int64) {
+	if ask.Share != nil && units > 0 {
+		s.shares().giveBack(s.shareHash(ask.Share), ask.Spec, now, units)
+	}
+}
+
+// shareHash is never 0.
+func (s *Store) shareHash(share []byte) uint64 { return s.hash(share) | 1<<63 }
+
+// round returns the round of p's bucket, which is stored under a spec and has used units in use.
+func (t *shareTable) round(p *part, stored *limit.Spec, used int64) uint64 {
+	round := t.get(p.hash).round
+	if used == 0 || stored.Limit != p.spec.Limit || stored.Window != p.spec.Window {
+		round++
+	}
+	return round
 }
 
 // smallest returns a way whose share has faded, or else the one with the smallest part.
@@ -72,13 +113,13 @@ func (p *part) mustLeaveMargin() bool {
 
 // peekFair is peek for a part that must leave a margin.
 func (s *Store) peekFair(p *part) limit.Decision {
-	given := s.shares().get(p.share)
 	if p.entry == nil {
-		return limit.PeekFair(p.spec, p.spec, new(p.initialBucket()), p.now, p.now, p.req, given)
+		return limit.PeekFair(p.spec, p.spec, new(p.initialBucket()), p.now, p.now, p.req, limit.Given{})
 	}
-	stored := s.specs.at(p.entry.bits)
+	stored, bucket := s.specs.at(p.entry.bits), p.slot.bucket(p.entry)
 	since := s.since(p.slot, p.entry, stored, &p.spec, p.now)
-	return limit.PeekFair(*stored, p.spec, new(p.slot.bucket(p.entry)), since, p.now, p.req, given)
+	round := s.shares().round(p, stored, limit.Used(*stored, &bucket, p.now))
+	return limit.PeekFair(*stored, p.spec, &bucket, since, p.now, p.req, s.shares().get(p.share).in(round))
 }
 
 // chargeFair charges the loaded bucket of p, whose peek has returned d. The share gets what the bucket loses, so it
@@ -88,9 +129,12 @@ func (s *Store) chargeFair(p *part, stored *limit.Spec, since int64, d *limit.De
 	if p.mustLeaveMargin() && req.AtMost {
 		req.Cost = peeked.Allowed
 	}
-	before := limit.Used(*stored, &p.bucket, p.now)
+	before := limit.UsedSince(*stored, p.spec, &p.bucket, since, p.now)
+	round := s.shares().round(p, stored, before)
 	d.Make(stored, &p.spec, &p.bucket, since, p.now, &req)
-	s.shares().add(p.share, p.spec, p.now, limit.Used(p.spec, &p.bucket, p.now)-before)
+	units := limit.Used(p.spec, &p.bucket, p.now) - before
+	s.shares().add(p.share, round, p.spec, p.now, before, units)
+	s.shares().add(p.hash, round, p.spec, p.now, before, units)
 	if p.mustLeaveMargin() {
 		d.Remaining = peeked.Remaining
 	}

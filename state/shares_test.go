@@ -32,7 +32,7 @@ func decideShare(t *testing.T, s *Store, asks []Ask, req limit.Request) limit.De
 	return out[0]
 }
 
-// Each story must leave the client with 250 units. It then has a margin of 250, and may take 500 more.
+// Each story must leave the client with 250 units. Another has 100, so its margin of 250 leaves it 400 more.
 func TestShareFollowsTheBucket(t *testing.T) {
 	asks := shareOf("b", "ada")
 	for name, story := range map[string][]limit.Request{
@@ -41,22 +41,23 @@ func TestShareFollowsTheBucket(t *testing.T) {
 		"a denial":           {{Cost: 250}, {Cost: 501}},
 		"a retry":            {{Cost: 250, ID: 1}, {Cost: 250, ID: 1}, {Cost: 250, ID: 1, End: true}, {Cost: 250, ID: 1}},
 		"a higher cost":      {{ID: 1}, {Cost: 100, ID: 1}, {Cost: 250, ID: 1, End: true}},
-		"a lower cost":       {{Cost: 1000, ID: 1}, {Cost: 250, ID: 1, End: true}},
+		"a lower cost":       {{Cost: 900, ID: 1}, {Cost: 250, ID: 1, End: true}},
 		"only an end":        {{Cost: 250, ID: 1, End: true}},
 		"a denial of an ID":  {{Cost: 250}, {Cost: 501, ID: 1}},
 		"at most, and an ID": {{Cost: 250}, {Cost: 900, ID: 1, AtMost: true}, {ID: 1, End: true}},
 	} {
 		s := newFairStore(t)
+		decideShare(t, s, shareOf("b", "eve"), limit.Request{Cost: 100})
 		for _, req := range story {
 			decideShare(t, s, asks, req)
 		}
-		if d := decideShare(t, s, asks, limit.Request{Cost: 1000, AtMost: true}); d.Allowed != 500 {
-			t.Errorf("%s: got %+v, want 500 units", name, d)
+		if d := decideShare(t, s, asks, limit.Request{Cost: 1000}); d.Remaining != 400 {
+			t.Errorf("%s: got %+v, want 400 units", name, d)
 		}
-		if d := decideShare(t, s, asks, limit.Request{}); d.Allowed == 0 || d.Remaining != 250 {
-			t.Errorf("%s: a cost of 0 got %+v, want the bucket's 250 units", name, d)
+		if d := decideShare(t, s, asks, limit.Request{}); d.Allowed == 0 || d.Remaining != 650 {
+			t.Errorf("%s: a cost of 0 got %+v, want the bucket's 650 units", name, d)
 		}
-		if d := decideShare(t, s, shareOf("b", "bob"), limit.Request{Cost: 1000, AtMost: true}); d.Allowed != 250 {
+		if d := decideShare(t, s, shareOf("b", "bob"), limit.Request{Cost: 650}); d.Allowed == 0 {
 			t.Errorf("%s: another client got %+v, want the rest", name, d)
 		}
 	}
@@ -64,11 +65,12 @@ func TestShareFollowsTheBucket(t *testing.T) {
 
 func TestShareIsGivenBack(t *testing.T) {
 	s, asks, id := newFairStore(t), shareOf("b", "ada"), TakeID{By: 1}
-	charged, err := s.TakeEarly(id, asks, limit.Request{Cost: 100}, shareNow, make([]limit.Decision, 1))
+	decideShare(t, s, shareOf("b", "eve"), limit.Request{Cost: 100})
+	charged, err := s.TakeEarly(id, asks, limit.Request{Cost: 50}, shareNow, make([]limit.Decision, 1))
 	if !charged || err != nil || !s.GiveBack(id, asks[0].Slot, asks[0].Key, shareNow) {
 		t.Fatal(charged, err)
 	}
-	if d := decideShare(t, s, asks, limit.Request{Cost: 1000}); d.Allowed == 0 {
+	if d := decideShare(t, s, asks, limit.Request{Cost: 900}); d.Allowed == 0 {
 		t.Errorf("the charge has left a trace: %+v", d)
 	}
 }

@@ -101,7 +101,7 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 			return t.early && hasExpired(t.at, c.spec, now)
 		}
 		if t.share != 0 {
-			s.shares().add(t.share, c.spec, now, -t.taken.Units())
+			s.shares().giveBack(t.share, c.spec, now, t.taken.Units())
 		}
 		for j := i + 1; j < len(takes); j++ {
 			if takes[j].entry == e {

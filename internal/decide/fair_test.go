@@ -14,26 +14,77 @@ import (
 // newCeiling returns two nodes. Node 1 owns the bucket that the policies share.
 func newCeiling(t *testing.T, policies ...string) *memcluster.Cluster {
 	t.Helper()
-	pair, bucket := memcluster.NewPair(t, policy.OnErrorLocal), memcluster.KeyOn(1, "backend")
+	pair := memcluster.NewPair(t, policy.OnErrorLocal)
 	for _, words := range policies {
-		pair.Nodes[0].MustSend("RL.POLICY.SET " + words + " PER - SCOPE backend BUCKET " + bucket)
+		setCeiling(pair, words)
 	}
 	return pair
+}
+
+func setCeiling(pair *memcluster.Cluster, words string) {
+	pair.Nodes[0].MustSend("RL.POLICY.SET " + words + " PER - SCOPE backend BUCKET " + memcluster.KeyOn(1, "backend"))
 }
 
 func TestNobodyGetsAnothersCachedDenial(t *testing.T) {
 	pair := newCeiling(t, "p LIMIT 1000 WINDOW 1s FAIR client")
 	expectForwarded(t, pair, true, "RL.CHECK noisy COST 250", "[1 1000 500 ")
 	expectForwarded(t, pair, true, "RL.CHECK noisy COST 500", "[1 1000 0 ")
-	expectForwarded(t, pair, true, "RL.CHECK noisy", "[0 1000 0 150 750 ")
-	expectForwarded(t, pair, false, "RL.CHECK noisy", "[0 1000 0 150 750 ")
-	expectForwarded(t, pair, false, "RL.CHECK noisy COST 5", "[0 1000 0 154 750 ")
+	expectForwarded(t, pair, true, "RL.CHECK noisy", "[0 1000 0 141 750 ")
+	expectForwarded(t, pair, false, "RL.CHECK noisy", "[0 1000 0 141 750 ")
+	expectForwarded(t, pair, false, "RL.CHECK noisy COST 5", "[0 1000 0 145 750 ")
 	expectForwarded(t, pair, true, "RL.CHECK quiet", "[1 1000 234 ")
 	expectForwarded(t, pair, false, "RL.CHECK noisy", "[0 ")
 
 	// This node repeats no denial from before its own return of units.
 	pair.Expect(0, "RL.REFUND any 1000 POLICY p", "[751 ")
 	expectForwarded(t, pair, true, "RL.CHECK noisy", "[1 ")
+}
+
+// Ada takes 600 of 1,000 units. After each story, the last cost passes only if her margin has followed the bucket.
+func TestFairForgetsWithTheBucket(t *testing.T) {
+	const (
+		month, day = "LIMIT 1000 WINDOW 30d", 24 * 3600 * 1000 * millisecond
+		others     = "RL.CHECK bob COST 300"
+	)
+	for name, story := range map[string]struct {
+		first, policy string
+		later         int64
+		then          []string
+		cost          int
+	}{
+		"a reset":                  {then: []string{"RL.RESET any POLICY p"}, cost: 1000},
+		"a reset, then others":     {then: []string{"RL.RESET any POLICY p", others}, cost: 700},
+		"a refund":                 {then: []string{"RL.REFUND any 600 POLICY p"}, cost: 1000},
+		"a refund, then others":    {then: []string{"RL.REFUND any 600 POLICY p", others}, cost: 700},
+		"a refund of a part":       {then: []string{"RL.REFUND any 500 POLICY p"}, cost: 740},
+		"her refund after others":  {then: []string{others, "RL.REFUND ada 600 POLICY p"}, cost: 700},
+		"a refill, then others":    {later: 19 * day, then: []string{others}, cost: 700},
+		"a settlement":             {first: " ID a", then: []string{others, "RL.CHECK ada COST 0 ID a END"}, cost: 700},
+		"a shorter window":         {policy: "LIMIT 1000 WINDOW 1s", later: 1000 * millisecond, cost: 1000},
+		"a shorter window, others": {policy: "LIMIT 1000 WINDOW 1h", later: day / 48, then: []string{others}, cost: 590},
+		"a higher limit":           {policy: "LIMIT 100000 WINDOW 30d", then: []string{"RL.CHECK bob COST 50000"}, cost: 45000},
+		"a higher burst":           {policy: month + " BURST 10000", then: []string{"RL.CHECK bob COST 5000"}, cost: 3000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			pair := newCeiling(t, "p FAIR client "+month)
+			pair.Expect(0, "RL.CHECK ada COST 600"+story.first, "[1 ")
+			if story.policy != "" {
+				setCeiling(pair, "p FAIR client "+story.policy)
+			}
+			pair.Advance(story.later)
+			pair.Nodes[0].MustSend(story.then...)
+			pair.Expect(0, fmt.Sprint("RL.CHECK ada COST ", story.cost), "[1 ")
+			pair.Expect(0, fmt.Sprint("RL.CHECK ada COST ", story.cost), "[0 ")
+		})
+	}
+}
+
+func TestFairAtMostLeavesAMargin(t *testing.T) {
+	for _, options := range []string{"", " PEEK", " ID a"} {
+		pair := newCeiling(t, "p FAIR client LIMIT 100 WINDOW 30d")
+		pair.Expect(0, "RL.CHECK noisy COST 100 ATMOST"+options, "[61 100 0 ")
+		pair.Expect(0, "RL.CHECK quiet COST 39", "[1 ")
+	}
 }
 
 func TestNobodyGetsAnothersDenialInAnOutage(t *testing.T) {
