@@ -168,7 +168,7 @@ func (s *Server) Pause(ctx context.Context, key string, l Limit, length time.Dur
 }
 
 // Check is like Allow, but uses the policies that match r, as RL.CHECK does. It charges
-// the buckets of all scopes or none. If no policy matches, the request is allowed.
+// the buckets of all policies that apply, or none. If no policy matches, the request is allowed.
 func (s *Server) Check(ctx context.Context, r Request, options ...Option) (Decision, error) {
 	return s.check(ctx, &r, newCallOptions(1, options))
 }

@@ -94,7 +94,7 @@ func TestTransportsAgree(t *testing.T) {
 			{`RL.CHECK %s URI "HEAD //%%50age/?x=/../"`, check(Request{URI: "HEAD //%50age/?x=/../"}), "1 3 0 0 "},
 			{"RL.REFUND %s 2 POLICY pages", nil, "2 2"},
 			{"RL.REFUND %s 2 POLICY none", nil, `ERR no policy is named "none"`},
-			{`RL.CHECK %s ENDPOINT "GET /page" ATTR region eu ATMOST`, check(inEU, AtMost()), "ERR ATMOST needs a single scope"},
+			{`RL.CHECK %s ENDPOINT "GET /page" ATTR region eu ATMOST`, check(inEU, AtMost()), "ERR ATMOST needs a single policy"},
 			{"RL.CHECK %s TIER " + long, check(Request{Tier: long}), "ERR TIER must be 0 to 512 bytes, got 513"},
 			{`RL.CHECK %s ATTR "" x`, check(Request{Attrs: map[string]string{"": "x"}}), "ERR the name of an ATTR must be 1 to 64 bytes"},
 			{`RL.CHECK %s URI "" ADDRESS ""`, check(Request{}), "1 0 0 0 0"},

@@ -66,7 +66,7 @@ func operations() []operation {
 	const file = `{"policies": [{"name": "p", "limit": 5, "window": "1s"}]}`
 
 	return []operation{{
-		name: "set a policy that conflicts with a new one", write: "RL.POLICY.SET q LIMIT 9 WINDOW 1s",
+		name: "set a policy that conflicts with a new one", write: "RL.POLICY.SET q LIMIT 9 WINDOW 1s PRIORITY 1",
 		resp: "RL.POLICY.SET p LIMIT 5 WINDOW 1s", http: `PUT /v1/policies/p {"limit": 5, "window": "1s"}`,
 		embedded: setPolicy(policy.Policy{Name: "p", Limit: 5, Window: 1e9}),
 		outcome: outcome{state: "RL.POLICY.GET p => limit 5", log: []string{

@@ -21,7 +21,7 @@ func TestTemporaryPolicyAPI(t *testing.T) {
 		{"PUT /v1/policies/block", `{"limit": 0, "expires": "2029-01-01T00:00:00Z"}`, 400, "EXPIRES must be in the future", 0},
 		{"PUT /v1/policies/block", `{"limit": 0, "client": "m", "scope": "b", "expires": "1h"}`, 201, `"expires": "2030-01-01T01:00:00Z"`, 0},
 		{"PUT /v1/policies", `policies: [{name: quota, limit: 9, window: 1d, scope: q}]`, 200, `"temporary": ["temporary policy block stays until`, 0},
-		{"PUT /admin/policies/acme", `{"limit": 100, "window": "1s"}`, 201, `is still limited by quota (scope q)"`, 0},
+		{"PUT /admin/policies/acme", `{"limit": 100, "window": "1s"}`, 201, `"name": "client:acme"`, 0},
 		{"GET /v1/policies?count=1", "", 200, `{"name": "block", "limit": 0, "client": "m"`, time.Hour},
 		{"GET /v1/policies?count=1", "", 200, `{"name": "client:acme"`, 0},
 		{"GET /v1/policies/block", "", 404, "no policy is named", 0},

@@ -163,7 +163,7 @@ func TestPolicyAPI(t *testing.T) {
 		{
 			"PUT /admin/policies/acme", `{"limit": 100, "window": "1s", "burst": 50, "on_error": "fail_open"}`, 201, `"5"`,
 			`{"name": "client:acme", "limit": 100, "window": "1s", "burst": 50, "client": "acme", "on_error": "local", "version": 5, ` +
-				`"warnings": ["in scope default policy client:acme overrides login`,
+				`"warnings": ["no record has this name`,
 		},
 		{"GET /admin/policies/acme", "", 200, `"5"`, `"client": "acme"`},
 		{"GET /admin/policies/nobody", "", 404, "", `client \"nobody\" has no override; its policy would be named \"client:nobody\"`},
@@ -226,7 +226,7 @@ func TestPolicySetAPI(t *testing.T) {
 		status        int
 		want, have    string
 	}{
-		{"PUT /v1/policies?dry_run=true", first, 200, "{\"changes\": [\n\"+ a  LIMIT 1 WINDOW 1s\",\n\"+ b  LIMIT 1 WINDOW 1s\"\n], \"warnings\": [\"policy b: policy a matches", ""},
+		{"PUT /v1/policies?dry_run=true", first, 200, "{\"changes\": [\n\"+ a  LIMIT 1 WINDOW 1s\",\n\"+ b  LIMIT 1 WINDOW 1s\"\n]}\n", ""},
 		{"PUT /v1/policies", first, 200, "+ b", "a1 b1"},
 		{"PUT /v1/policies", first, 200, "{\"changes\": [\n]}\n", "a1 b1"},
 		{"PUT /v1/policies?keep=1", second, 200, "~ a  LIMIT 1 -> 2", "a2 b1 c2"},

@@ -13,7 +13,7 @@ import (
 
 func TestPolicyThatBecomesHidden(t *testing.T) {
 	set, _, err := policy.CheckSet(strings.NewReader(`policies:
-- {name: per-ip, per: address, limit: 1000, window: 1m}
+- {name: per-ip, per: address, limit: 1000, window: 1m, priority: 1}
 - {name: per-user, limit: 100, window: 1m}`), limit.DefaultBounds())
 	if err != nil {
 		t.Fatal(err)

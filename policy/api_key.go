@@ -2,7 +2,6 @@ package policy
 
 import (
 	"encoding/hex"
-	"fmt"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/request/apikey"
@@ -56,27 +55,4 @@ func (v *View) withEachKey(r *Rule, req *Request) (all []*Request) {
 		all = append(all, &other)
 	}
 	return all
-}
-
-// keyScopeWarnings warns if c limits each API key, and competes with a limit for customers. Its author probably
-// wants both, but a scope applies one. A limit without TIER and CLIENT that loses to c may be meant for requests
-// without a key, and PRIORITY shows that the choice is deliberate. A tie has a warning of its own.
-func (s *search) keyScopeWarnings(c *combination) []Warning {
-	r := c.rule
-	if c.kind >= kindBlock || !r.CountsBy(PerAPIKey) {
-		return nil
-	}
-	var names []string
-	for _, other := range s.overlapping(c, r.Scope, everything(), kindClientWide, kindEndpoint, kindOther) {
-		forCustomers := other.client() != nil || other.on(attrTier) != nil
-		if forCustomers && !c.tiesWith(other) && !other.rule.CountsBy(PerAPIKey) && other.rule.Priority == r.Priority {
-			names = append(names, other.rule.Name)
-		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	return []Warning{r.warning("PER", fmt.Sprintf(
-		"in scope %s a request gets either this limit for its API key or %s, never both: give the limit for API keys its own SCOPE",
-		r.ScopeName(), joinNames(names)))}
 }

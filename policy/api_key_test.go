@@ -2,7 +2,6 @@ package policy
 
 import (
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -37,19 +36,10 @@ func TestBucketsOfAPIKeys(t *testing.T) {
 }
 
 func TestAPIKeyWarnings(t *testing.T) {
-	const competes = "a request gets either this limit for its API key or "
-	expectWarnings(t, policies(t, "anonymous", "pro TIER pro", "search ENDPOINT /search SCOPE routes"), map[string][]string{
-		"a PER api_key" + rate:              {"anonymous does not apply", competes + "pro, never both"},
-		"a PER api_key TIER pro" + rate:     {"pro does not apply"},
-		"a PER api_key TIER free" + rate:    nil, // anonymous is left for requests without a key
-		"a PER api_key PRIORITY 1" + rate:   nil,
-		"a PER api_key SCOPE keys" + rate:   nil,
-		"a PER api_key SCOPE routes" + rate: nil,
-		"a PER apikey SCOPE keys" + rate:    {"did you mean api_key?"},
-		"a PER API-KEY SCOPE keys" + rate:   {"did you mean api_key?"},
+	expectWarnings(t, policies(t, "anonymous", "pro TIER pro"), map[string][]string{
+		"a PER api_key" + rate:          nil,
+		"a PER api_key TIER pro" + rate: nil,
+		"a PER apikey" + rate:           {"did you mean api_key?"},
+		"a PER API-KEY" + rate:          {"did you mean api_key?"},
 	})
-	file := []*Rule{mustRead(t, "key PER api_key"+rate), mustRead(t, "pro TIER pro"+rate)}
-	if got := texts(Conflicts(file)); !slices.EqualFunc(got, []string{competes + "pro"}, strings.Contains) {
-		t.Errorf("a file: %q", got)
-	}
 }

@@ -26,7 +26,7 @@ func (r *Rule) blockWarnings() (all []Warning) {
 	if r.Window != 0 && !r.Temporary() {
 		all = append(all, r.warning("WINDOW", "WINDOW has no effect with LIMIT 0, so this block is permanent; EXPIRES ends a block"))
 	}
-	if len(r.lists) == 0 && r.unconditional() && r.Mode == Enforce {
+	if len(r.lists) == 0 && len(r.Per) == 0 && r.Mode == Enforce {
 		all = append(all, r.warning("LIMIT", "LIMIT 0 without CLIENT, TIER, ENDPOINT or ATTR blocks all clients"))
 	}
 	return all

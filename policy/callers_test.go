@@ -138,16 +138,16 @@ func TestFullAddress(t *testing.T) {
 func TestPrecedenceOfRanges(t *testing.T) {
 	req := request("client=10.1.2.3", "address=10.1.2.3", "country=ch", "endpoint=/login")
 	for want, texts := range map[string][]string{
-		"narrow":   {"a ATTR address 10.0.0.0/8", "narrow ATTR address 10.1.0.0/16"},
-		"single":   {"a CLIENT 10.1.2.0/24", "single CLIENT 10.1.2.3"},
-		"range":    {"a ATTR address 10.1.2.*", "range ATTR address 0.0.0.0/0"},
-		"list":     {"a ATTR address 10.1.0.0/16", "list ATTR address 10.0.0.0/8 ATTR address 10.1.2.0/24"},
-		"endpoint": {"a CLIENT 10.1.2.3", "endpoint CLIENT 10.0.0.0/8 ENDPOINT /login"},
-		"by-name":  {"by-name ATTR address 10.0.0.0/8", "c ATTR country ch"},
-		"country":  {"country ATTR country ch", "d ATTR address 10.1.2.3"},
-		"b":        {"a ATTR address 10.0.0.0/8", "b ATTR country ch", "c ATTR address 10.1.2.3"},
-		"partial":  {"a ENDPOINT /*", "b ENDPOINT /lo*", "partial ENDPOINT /log*"},
-		"literal":  {"a ENDPOINT /login*/**", "literal ENDPOINT /login/**"},
+		"narrow":    {"a ATTR address 10.0.0.0/8", "narrow ATTR address 10.1.0.0/16"},
+		"single":    {"a CLIENT 10.1.2.0/24", "single CLIENT 10.1.2.3"},
+		"range":     {"a ATTR address 10.1.2.*", "range ATTR address 0.0.0.0/0"},
+		"list":      {"a ATTR address 10.1.0.0/16", "list ATTR address 10.0.0.0/8 ATTR address 10.1.2.0/24"},
+		"endpoint":  {"a CLIENT 10.1.2.3", "endpoint CLIENT 10.0.0.0/8 ENDPOINT /login"},
+		"a c":       {"a ATTR address 10.0.0.0/8", "c ATTR country ch"},
+		"country d": {"country ATTR country ch", "d ATTR address 10.1.2.3"},
+		"b c":       {"a ATTR address 10.0.0.0/8", "b ATTR country ch", "c ATTR address 10.1.2.3"},
+		"partial":   {"a ENDPOINT /*", "b ENDPOINT /lo*", "partial ENDPOINT /log*"},
+		"literal":   {"a ENDPOINT /login*/**", "literal ENDPOINT /login/**"},
 	} {
 		if got := pick(policies(t, texts...), req); got != want {
 			t.Errorf("%q: %s wins, want %s", texts, got, want)
@@ -348,9 +348,7 @@ func TestWarningsAboutCallers(t *testing.T) {
 		"EXEMPT TIER pro SCOPE default":    "",
 		"EXEMPT TIER pro SCOPE typo":       "no policy has SCOPE typo",
 		"EXEMPT TIER pro PRIORITY 1":       "PRIORITY does not change",
-		"TIER free TIER gold":              "for TIER gold, policy paid matches the same requests",
-		"SCOPE s ATTR address 10.1.2.0/24": "takes precedence over the block net",
-		"SCOPE s ATTR address 10.0.0.0/8":  "",
+		"TIER free TIER gold PRIORITY -1":  "for TIER gold, policy paid matches the same requests",
 		"SCOPE s ATTR address 10.2.0.0/24": "",
 	} {
 		got := strings.Join(v.Warnings(policies(t, "a "+options).Get("a")), "\n")

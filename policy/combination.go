@@ -16,10 +16,12 @@ type combination struct {
 	endpoint   *pattern     // of the condition on the endpoint; nil matches any endpoint
 	sortKey    string       // see specificity
 	rankLen    uint16       // the length of sortKey without the rule's name
+	levelLen   uint16       // see level
+	stacks     bool         // the result of Rule.stacks
 	ranged     bool         // whether a condition has rangeForm
 	implied    bool         // whether every request for which the index finds it meets its conditions
 	certain    bool         // whether the rule applies to every request that meets its conditions
-	kind       kind
+	role       role
 	audience   audience
 	number     int32 // position among the rule's combinations
 }
@@ -48,7 +50,11 @@ func (r *Rule) combinations() iter.Seq[*combination] {
 				lastKey = string(key)
 			}
 			c.sortKey, c.rankLen = lastKey, uint16(len(lastKey)-len(r.Name))
-			c.kind, c.audience = c.classify(), audienceOf(c.client())
+			c.levelLen, c.stacks = c.rankLen, r.stacks()
+			if c.stacks {
+				c.levelLen = priorityLen
+			}
+			c.role, c.audience = r.role(), audienceOf(c.client())
 			if !use(c) {
 				return
 			}

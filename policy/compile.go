@@ -96,7 +96,7 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 	if r.Fair != nil {
 		r.sharePrefix = []byte(r.keyPrefixOf(r.ShareNames()))
 	}
-	r.countsBy = r.counting()
+	r.kind = r.kindOfLimit()
 	r.typos = slices.Concat(r.findTypos(), r.findHints(), r.fairWarnings())
 	return r, nil
 }

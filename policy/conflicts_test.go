@@ -39,17 +39,16 @@ func texts(warnings []Warning) (all []string) {
 }
 
 func TestShadowsHideEachOther(t *testing.T) {
-	const shadow = rate + " MODE shadow"
-	v := viewFrom(t, "all"+rate, "b"+shadow, "team"+shadow+" SCOPE teams PER team", "stop LIMIT 0 MODE shadow SCOPE blocks TIER t")
+	const shadow = rate + " MODE shadow SCOPE trials"
+	v := viewFrom(t, "all"+rate+" SCOPE trials", "b"+shadow, "stop LIMIT 0 MODE shadow SCOPE blocks TIER t")
 	expectWarnings(t, v, map[string][]string{
-		"c" + shadow:                                {"policy b matches the same requests in scope default and takes precedence, so this policy never applies; if both shall apply, add `scope: c` to c"},
-		"a" + shadow:                                {"policy b matches the same requests in scope default and no longer applies"},
+		"c" + shadow:                                {"policy b matches the same requests in scope trials and takes precedence, so this policy never applies; if both shall apply, add `scope: c` to c"},
+		"a" + shadow:                                {"policy b matches the same requests in scope trials and no longer applies"},
 		"c" + shadow + " PER -":                     {"never applies"},
 		"c" + shadow + " PER client,address":        {"never applies"},
-		"a" + shadow + " PER team":                  {"b does not apply"},
-		"u" + shadow + " SCOPE teams":               {"u does not apply"},
+		"a" + shadow + " PER team":                  nil,
 		"c" + shadow + " TIER gold":                 nil,
-		"c" + shadow + " SCOPE own":                 nil,
+		"c" + rate + " MODE shadow":                 nil,
 		"b" + shadow:                                nil,
 		"z LIMIT 0 MODE shadow SCOPE blocks TIER t": {"never applies"},
 	})
@@ -61,40 +60,23 @@ func TestShadowsHideEachOther(t *testing.T) {
 
 // Each conflict is with a policy that comes after 1,500 others, both by name and by precedence.
 func TestWarningsAmongManyPolicies(t *testing.T) {
-	v := viewFrom(t, "x-acme"+rate+" CLIENT acme", "x-login"+rate+" ENDPOINT /login SCOPE paths",
-		"x-vip"+rate+" CLIENT vip SCOPE vips", "x-zed LIMIT 0 CLIENT zed SCOPE blocks")
+	v := viewFrom(t, "x-acme"+rate+" CLIENT acme SCOPE s", "x-vip LIMIT 99 WINDOW 1m CLIENT vip", "x-all"+rate+" PER org")
 	v = v.Set(slices.Concat(
-		numbered(t, 1500, "a#"+rate+" CLIENT a#"),
+		numbered(t, 1500, "a#"+rate+" CLIENT a# SCOPE s"),
 		numbered(t, 1500, "b#"+rate+" ENDPOINT /b# TIER gold SCOPE paths"),
-		numbered(t, 1500, "c#"+rate+" CLIENT c# TIER gold SCOPE vips"),
-		numbered(t, 1500, "d# LIMIT 0 CLIENT d# TIER gold SCOPE blocks"))...)
+		numbered(t, 1500, "c#"+rate+" CLIENT c#"),
+		numbered(t, 1500, "d#"+rate+" ENDPOINT /d#"))...)
 	expectWarnings(t, v, map[string][]string{
-		"y" + rate + " CLIENT acme":                        {"policy x-acme matches the same requests in scope default and takes precedence", "still limited by b0"},
-		"p" + rate + " CLIENT acme":                        {"policy x-acme matches the same requests in scope default and no longer", "still limited by b0"},
-		"p" + rate + " CLIENT p TIER free":                 {"still limited by x-login (scope paths)"},
-		"p" + rate + " CLIENT p TIER free SCOPE paths":     {"policy p overrides x-login,"},
-		"p" + rate + " ENDPOINT /p TIER free SCOPE vips":   {"policy x-vip overrides p,"},
-		"p" + rate + " TIER free PRIORITY 1 SCOPE blocks":  {"takes precedence over the block x-zed,"},
-		"p LIMIT 0 TIER free SCOPE paths":                  {"overridden by x-login,"},
-		"p LIMIT 0 TIER free SCOPE vips":                   {"overridden by x-vip,"},
+		"y" + rate + " CLIENT acme SCOPE s":                {"policy x-acme matches the same requests in scope s and takes precedence"},
+		"p" + rate + " CLIENT acme SCOPE s":                {"policy x-acme matches the same requests in scope s and no longer"},
 		"y" + rate + " ENDPOINT /b7 TIER gold SCOPE paths": {"policy b7 matches the same requests"},
+		"p" + rate + " PER team":                           {"the general limit p applies together with x-vip,"},
+		"p LIMIT 11 WINDOW 1m CLIENT p":                    {"the general limit x-all applies together with p,"},
 	})
 }
 
-// Warnings about overrides, however many, do not displace one about a policy that never applies.
-func TestHiddenPolicyIsAlwaysReported(t *testing.T) {
-	set := slices.Concat(numbered(t, 4, "a#"+rate+" ENDPOINT /a#"), numbered(t, 1500, "c#"+rate+" CLIENT c#"))
-	hidden := mustRead(t, "z"+rate+" CLIENT c999")
-	never := func(text string) bool { return strings.Contains(text, "policy c999 matches the same requests") }
-	if got := new(View).Set(set...).Warnings(hidden); !slices.ContainsFunc(got, never) {
-		t.Errorf("one policy: got %q", got)
-	}
-	if got := texts(Conflicts(append(set, hidden))); !slices.ContainsFunc(got, never) || len(got) != maxWarnings+1 {
-		t.Errorf("a file: got %d warnings, beginning with %q", len(got), got[0])
-	}
-}
-
 func TestChangesAreComparedWithTheResultingSet(t *testing.T) {
+	const rate = rate + " SCOPE s"
 	v := viewFrom(t, "a"+rate+" CLIENT a", "b"+rate+" CLIENT b", "c"+rate+" CLIENT c")
 	set := []*Rule{
 		v.Get("a"), mustRead(t, "b"+rate+" CLIENT moved"),
@@ -124,10 +106,10 @@ func TestConflictsAreNotQuadratic(t *testing.T) {
 		givesUp       bool
 	}{
 		{"a#" + rate + " CLIENT #", "b#" + rate + " ENDPOINT /*/#", false},
-		{"a#" + rate + " CLIENT #", "b#" + rate + " ENDPOINT /# PRIORITY 1", false},
-		{"a# LIMIT 0 CLIENT #", "b#" + rate + " ATTR address #.*", false},
+		{"a#" + rate + " TIER #", "b#" + rate + " ENDPOINT /# PRIORITY 1", false},
+		{"a# LIMIT 0 CLIENT #", "b#" + rate + " TIER #", false},
 		{"a#" + rate + " CLIENT c ENDPOINT /#", "b#" + rate + " CLIENT # TIER gold PRIORITY -1", false},
-		{"a# LIMIT 0 ENDPOINT /a#/*", "b#" + rate + " ENDPOINT /b#", true},
+		{"a#" + rate + " CLIENT #", "b#" + rate + " ATTR address #.*", true},
 	} {
 		got := conflicts(c.first, c.second)
 		if slices.ContainsFunc(got, gaveUp) != c.givesUp || !strings.HasPrefix(got[0], "policy z: policy y matches") {
@@ -157,7 +139,7 @@ func TestSearchEqualsAScan(t *testing.T) {
 		r := draw()
 		for c := range r.combinations() {
 			s := newSearch(v.orders, baseCompared)
-			got := []bool{s.blockConflicts(c) != nil, s.overrides(c) != nil, s.twinWarnings(c) != nil}
+			got := []bool{s.tighterWarnings(c) != nil, s.twinWarnings(c) != nil}
 			if want := scanConflicts(v, c); !slices.Equal(got, want) {
 				t.Fatalf("%s of %+v: got %v, want %v", c.conditions, r.Policy, got, want)
 			}
@@ -165,9 +147,10 @@ func TestSearchEqualsAScan(t *testing.T) {
 	})
 }
 
-// scanConflicts reports whether c has a conflict with a block, an override, and a twin.
+// scanConflicts reports whether c is in a pair with a tighter general limit, and whether it has a twin.
 func scanConflicts(v *View, c *combination) []bool {
-	var blocks, overrides, twins bool
+	var tighter, twins bool
+	s := newSearch(v.orders, baseCompared)
 	for rule := range v.From("") {
 		if r := c.rule; rule.Name == r.Name || rule.Scope != r.Scope || rule.Mode != r.Mode || r.Mode == Off || r.Exempt || rule.Exempt {
 			continue
@@ -175,12 +158,13 @@ func scanConflicts(v *View, c *combination) []bool {
 		for other := range rule.combinations() {
 			first, second := byPrecedence(c, other)
 			a, b := first.rule, second.rule
-			overlap := a.Mode == Enforce && !a.Block && first.overlaps(second)
 			same := slices.CompareFunc(first.conditions, second.conditions, (*condition).compare) == 0
-			blocks = blocks || overlap && b.Block
-			overrides = overrides || overlap && !b.Block && first.client() != nil && first.endpoint == nil && a.Attrs == nil && second.endpoint != nil
-			twins = twins || same && first.needsNoMoreThan(second) && (!b.Block || b.Mode == Shadow)
+			twins = twins || same && first.needsNoMoreThan(second) && (a.Scope != "" || a.Priority > b.Priority)
+			limits := a.Scope == "" && a.Priority == b.Priority && first.role == roleLimit && second.role == roleLimit
+			if limits && first.isForCustomers() && second.isGeneral() && first.overlaps(second) {
+				tighter = tighter || b.isTighter(a) && s.applyTogether(second, first)
+			}
 		}
 	}
-	return []bool{blocks, overrides, twins}
+	return []bool{tighter, twins}
 }

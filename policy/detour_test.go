@@ -69,7 +69,7 @@ func changeClient(t *testing.T, v *View, e Edit, change RecordChange) *View {
 }
 
 func TestDetoursOfRecords(t *testing.T) {
-	v := exactView(t, "free ENDPOINT /api/* LIMIT 1 WINDOW 1m", "pro TIER pro ENDPOINT /api/*"+aMonth)
+	v := exactView(t, "free ENDPOINT /api/* LIMIT 1 WINDOW 1d", "pro TIER pro ENDPOINT /api/*"+aMonth)
 	v = changeClient(t, v, Edit{ID: 1}, RecordChange{Tier: new("pro"), Anchor: new("2026-01-15")})
 	v = changeClient(t, v, Edit{ID: 2}, RecordChange{Attrs: map[string]string{"region": "eu"}})
 	if v.detours != nil {

@@ -207,7 +207,9 @@ func (v *View) planChanges(before *View, client string, now int64) (changes []Ch
 		former := picksBy(before)
 		for _, pick := range picksBy(v) {
 			c := Change{New: pick.Rule}
-			if i := slices.IndexFunc(former, func(p Pick) bool { return p.Scope == pick.Scope }); i >= 0 {
+			if unlessPicked(pick.Rule, former) == nil {
+				c.Old = pick.Rule
+			} else if i := slices.IndexFunc(former, func(p Pick) bool { return p.Rule.competesWith(pick.Rule) }); i >= 0 {
 				c.Old = former[i].Rule
 			}
 			changes = append(changes, c)

@@ -1,9 +1,11 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // maxCandidates is the maximum number of matching policies that an Explanation lists.
@@ -19,18 +21,18 @@ type Candidate struct {
 	Matched string
 }
 
-// Explanation describes which policy applies to a request in one scope, and why. Its Exempt is the
-// exemption that lifts the scope's winner, or one that matches while no policy of the scope does.
+// Explanation describes why a policy applies to a request, or why none of a scope does. Its Exempt is the
+// exemption that lifts the policy, or one that matches while no policy of the scope does.
 type Explanation struct {
 	Pick
 	Why        string      // human-readable reason for the choice
-	Candidates []Candidate // matching policies, most specific first; at most 100, and the exemption
+	Candidates []Candidate // the policy and those that it replaces, most specific first; at most 100, and the exemption
 	Near       []NearMiss  // at most 10 policies that almost match; may be incomplete for large sets
 	Takeovers  []NearMiss  // at most 10 limits that would apply in place of Rule, if the request had what they miss
 	Typos      []Warning   // likely typos that keep policies from matching, for at most 10 policies
 }
 
-// Explain returns, for each scope, which policy applies to req and a human-readable reason. Unlike
+// Explain returns the policies that apply to req, each with a human-readable reason. Unlike
 // Resolve, it also lists disabled policies and policies that almost match, and includes scopes in
 // which policies only almost match or have likely typos. The picks that a loose path or the query adds come last.
 func (v *View) Explain(req *Request) (all []Explanation) {
@@ -46,18 +48,16 @@ func (v *View) Explain(req *Request) (all []Explanation) {
 		scopes = append(scopes, pick.Exempt.homeScope())
 	}
 	slices.Sort(scopes)
-	winners := map[string]*combination{}
-	for scope, all := range matching {
-		winners[scope] = best(all, Enforce, nil)
-	}
-	takeovers := v.takeovers(p, winners)
+	takeovers := v.takeovers(p, matching)
 	for _, scope := range slices.Compact(scopes) {
-		e := explain(matching[scope])
-		e.Scope, e.Near, e.Typos = scopeName(scope), near[scope], typos[scope]
-		if liftedBy(exemptions, e.Rule) == nil {
-			e.Takeovers = takeovers[scope]
+		first := len(all)
+		all = append(all, explain(req, matching[scope])...)
+		all[first].Scope, all[first].Near, all[first].Typos = scopeName(scope), near[scope], typos[scope]
+	}
+	for i := range all {
+		if liftedBy(exemptions, all[i].Rule) == nil {
+			all[i].Takeovers = takeovers[all[i].Rule]
 		}
-		all = append(all, e)
 	}
 	all = append(all, loose...)
 	exempting := v.exemptions.matching(p)
@@ -65,57 +65,81 @@ func (v *View) Explain(req *Request) (all []Explanation) {
 		all[i].exempt(exemptions, exempting)
 	}
 	all = append(all, v.explainAliases(req)...)
+	nameOthers(all)
 	return slices.DeleteFunc(all, func(e Explanation) bool {
 		return e.Rule == nil && e.Shadow == nil && e.Exempt == nil && len(e.Near) == 0 && len(e.Typos) == 0
 	})
 }
 
-// best returns the winner among the combinations of a mode that do not belong to except, or nil. They
-// must be sorted by rank.
-func best(matching []*combination, mode Mode, except *Rule) *combination {
-	var tied []*combination
-	for _, c := range matching {
-		if c.rule.Mode == mode && c.rule != except && (tied == nil || c.rank() == tied[0].rank()) {
-			tied = append(tied, c)
+// onlyMatch is the reason for a policy that replaces none.
+const onlyMatch = "it is the only policy in enforce mode that matches"
+
+// nameOthers adds to each reason the other policies that apply.
+func nameOthers(all []Explanation) {
+	var names []string
+	for i := 0; i < len(all) && len(names) <= maxNamed+1; i++ {
+		if all[i].Rule != nil {
+			names = append(names, all[i].Rule.Name)
 		}
 	}
-	if tied == nil {
-		return nil
+	for i := range all {
+		e := &all[i]
+		if e.Rule == nil || len(names) == 1 {
+			continue
+		}
+		others := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == e.Rule.Name })
+		e.Why = strings.TrimPrefix(e.Why+"; it applies together with "+joinNames(others), onlyMatch+"; ")
 	}
-	return winner(tied)
 }
 
-// explain builds the Explanation for one scope from a result of index.matching, which it overwrites.
-func explain(matching []*combination) (e Explanation) {
-	if shadow := best(matching, Shadow, nil); shadow != nil {
-		e.Shadow = shadow.rule
-	}
-	first := best(matching, Enforce, nil)
-	switch {
-	case first == nil && e.Shadow == nil:
-		e.Why = "no policy matches"
-	case first == nil:
-		e.Why = "only policies in shadow mode match"
-	default:
-		e.Rule, e.Why = first.rule, "it is the only policy in enforce mode that matches"
-		if second := best(matching, Enforce, first.rule); second != nil {
-			e.Why = fmt.Sprintf("before %s: %s", second.rule.Name, precedenceReason(first, second))
+// best returns those combinations of a mode that have the best level. They must be sorted by rank.
+func best(matching []*combination, mode Mode) (all []*combination) {
+	for _, c := range matching {
+		if c.rule.Mode == mode && (all == nil || c.level() == all[0].level()) {
+			all = append(all, c)
 		}
 	}
-	matching = firstPerPolicy(matching)
-	for _, c := range matching[:min(len(matching), maxCandidates)] {
-		lost := ""
+	return all
+}
+
+// explain builds at least one Explanation for a scope from a result of index.matching, which it overwrites.
+func explain(req *Request, matching []*combination) (all []Explanation) {
+	enforced := best(matching, Enforce)
+	applying := appendApplying(nil, slices.Clone(enforced))
+	places := map[*Rule]int{} // in all; a policy that is not there is listed in the first
+	for i, pick := range appendPicks(nil, req, slices.Clone(enforced), best(matching, Shadow)) {
+		places[pick.Rule], places[pick.Shadow] = i, i
+		all = append(all, Explanation{Pick: pick, Why: onlyMatch})
+		if pick.Rule == nil {
+			all[i].Why = "only policies in shadow mode match"
+		}
+	}
+	if all == nil {
+		all = []Explanation{{Why: "no policy matches"}}
+	}
+	for _, c := range firstPerPolicy(matching) {
+		e, lost := &all[places[c.rule]], ""
+		own := slices.IndexFunc(applying, func(other *combination) bool { return other.rule == c.rule })
 		switch {
 		case c.rule == e.Rule:
-			c = first
+			c = applying[own]
 		case c.rule.Mode != Enforce:
 			lost = "MODE " + modes()[c.rule.Mode]
+		case own >= 0:
+			sharer := slices.IndexFunc(all, func(e Explanation) bool { return e.Rule != nil && e.Rule.keyPrefix == c.rule.keyPrefix })
+			e, lost = &all[sharer], "it shares its bucket, and its limit is no lower"
 		default:
-			lost = precedenceReason(first, c)
+			by := cmp.Or(c.replacer(applying), c.replacer(enforced), applying[0])
+			e, lost = &all[places[by.rule]], precedenceReason(by, c)
+			if e.Why == onlyMatch {
+				e.Why = fmt.Sprintf("before %s: %s", c.rule.Name, lost)
+			}
 		}
-		e.Candidates = append(e.Candidates, Candidate{Rule: c.rule, Lost: lost, Matched: c.chosen()})
+		if len(e.Candidates) < maxCandidates {
+			e.Candidates = append(e.Candidates, Candidate{Rule: c.rule, Lost: lost, Matched: c.chosen()})
+		}
 	}
-	return e
+	return all
 }
 
 // explainLoosely returns an Explanation for each Loose pick of the request, before exemptions.
@@ -133,10 +157,17 @@ func (v *View) explainLoosely(p *lookup) (all []Explanation) {
 	return all
 }
 
-// explainAdded builds the Explanation of a further pick in a scope. It overwrites matching.
+// explainAdded builds the Explanation of a pick that another form of the request adds. It overwrites matching.
 func explainAdded(pick Pick, matching []*combination, why string) Explanation {
-	e := explain(slices.DeleteFunc(matching, func(c *combination) bool { return c.rule != pick.Rule && c.rule != pick.Shadow }))
-	e.Pick, e.Why = pick, why
+	e := Explanation{Pick: pick, Why: why}
+	for _, c := range firstPerPolicy(matching) {
+		switch c.rule {
+		case pick.Rule:
+			e.Candidates = append(e.Candidates, Candidate{Rule: c.rule, Matched: c.chosen()})
+		case pick.Shadow:
+			e.Candidates = append(e.Candidates, Candidate{Rule: c.rule, Lost: "MODE shadow", Matched: c.chosen()})
+		}
+	}
 	return e
 }
 

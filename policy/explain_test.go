@@ -73,16 +73,13 @@ func TestNearMisses(t *testing.T) {
 
 func TestWarnings(t *testing.T) {
 	v := viewOf(t, `login ENDPOINT "POST /login"`, "gold TIER gold", "vip CLIENT v PRIORITY -1", "safe ENDPOINT /safe SCOPE own")
-	const bySafe = `it applies only in scope default, so client "acme" is still limited by safe (scope own)`
 	for text, want := range map[string][]string{
-		"acme CLIENT acme":                   {`in scope default policy acme overrides login, so the limit on ENDPOINT POST /login does not apply to client "acme": give login its own SCOPE if it must always apply`, bySafe},
-		"acme CLIENT acme SCOPE other":       {`it applies only in scope other, so client "acme" is still limited by login (scope default), gold (scope default), safe (scope own)`},
-		"acme CLIENT acme ENDPOINT /x":       nil,
-		"acme CLIENT acme MODE shadow":       nil,
-		"acme CLIENT acme PRIORITY -5":       {bySafe},
-		"x ENDPOINT /x PRIORITY -2":          {`in scope default policy vip overrides x, so the limit on ENDPOINT /x does not apply to client "v": give x its own SCOPE if it must always apply`},
-		"silver TIER gold":                   {"policy gold matches the same requests in scope default and takes precedence, so this policy never applies; if both shall apply, add `scope: silver` to silver"},
-		"first TIER gold":                    {"policy gold matches the same requests in scope default and no longer applies, because this policy takes precedence; if both shall apply, add `scope: gold` to gold"},
+		"acme CLIENT acme":                   nil,
+		"acme CLIENT acme SCOPE own":         nil,
+		"x ENDPOINT /x PRIORITY -2":          nil,
+		"silver TIER gold":                   nil,
+		"unsafe ENDPOINT /safe SCOPE own":    {"policy safe matches the same requests in scope own and takes precedence, so this policy never applies; if both shall apply, add `scope: unsafe` to unsafe"},
+		"first TIER gold PRIORITY 1":         {"policy gold matches the same requests in scope default and no longer applies, because this policy takes precedence; if both shall apply, add `scope: gold` to gold"},
 		"gold TIER gold":                     nil,
 		"off MODE off":                       {"MODE off: it applies to no request"},
 		"half ONLOSS empty":                  {"ONLOSS empty without ONERROR closed: requests that cannot be counted may pass, so it may still admit more than its limit"},

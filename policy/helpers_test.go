@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -87,12 +88,26 @@ func request(pairs ...string) *Request {
 	return req
 }
 
-// pick returns the name of the policy that decides req in the default scope, or "".
+// pick returns the sorted names of the enforced policies without a scope that apply to req, with spaces between them.
 func pick(v *View, req *Request) string {
+	var enforced []Pick
 	for _, p := range v.Resolve(req, nil) {
-		if p.Scope == DefaultScope && p.Rule != nil {
-			return p.Rule.Name
+		if p.Scope == DefaultScope {
+			enforced = append(enforced, Pick{Rule: p.Rule})
 		}
 	}
-	return ""
+	return strings.Join(picked(enforced), " ")
+}
+
+// picked returns the sorted names of the limits and blocks of picks.
+func picked(picks []Pick) (names []string) {
+	for _, p := range picks {
+		for _, r := range []*Rule{p.Rule, p.Shadow} {
+			if r != nil {
+				names = append(names, r.Name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return names
 }

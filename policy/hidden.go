@@ -58,17 +58,19 @@ func (v *View) HiddenBy(r *Rule, now int64) (by *Rule) {
 	return by
 }
 
-// rival returns the policy of the pick that has the place for which r competes, or that lifts r. It may be nil.
+// rival returns the policy of the pick that can replace r, or that lifts r. It may be nil.
 func (p *Pick) rival(r *Rule) *Rule {
-	switch {
-	case p.Exempt != nil && p.Exempt.Lifts(r):
+	if p.Exempt != nil && p.Exempt.Lifts(r) {
 		return p.Exempt
-	case p.Scope != r.ScopeName():
-		return nil
-	case r.Mode == Shadow:
-		return p.Shadow
 	}
-	return p.Rule
+	other := p.Rule
+	if r.Mode == Shadow {
+		other = p.Shadow
+	}
+	if other == nil || !other.MayReplace(r) {
+		return nil
+	}
+	return other
 }
 
 // leastRequest returns a request of a proxy that matches c, and as little else as possible.
@@ -90,33 +92,40 @@ func (c *combination) leastRequest(now int64) *Request {
 	return req
 }
 
-// takeovers returns, by scope, the limits that would replace the winner if the request of p had attributes that it
-// lacks. Those that only count by such an attribute come first, because they surprise most.
-func (v *View) takeovers(p *lookup, winners map[string]*combination) map[string][]NearMiss {
-	var rivals []*combination
-	examined := 0
+// takeovers returns, for each policy that applies, the limits that would replace it if the request of p had attributes
+// that it lacks. Those that only count by such an attribute come first, because they surprise most. matching has the
+// results of index.matching by scope.
+func (v *View) takeovers(p *lookup, matching map[string][]*combination) map[*Rule][]NearMiss {
+	applying := map[string][]*combination{}
+	for scope, all := range matching {
+		applying[scope] = appendApplying(nil, best(all, Enforce))
+	}
+	rivals, examined := map[*Rule][]*combination{}, 0
 	for c := range v.combinationsFor(p) {
 		if examined++; examined > maxNearScanned {
 			break
 		}
-		r, winner := c.rule, winners[c.rule.Scope]
-		competes := c.kind < kindBlock && winner != nil && winner.rule != r && r.queryAttrs == nil && !r.Expired(p.Now)
-		if competes && c.precedes(winner) && c.leftOut(p) != nil {
-			rivals = append(rivals, c)
-		}
-	}
-	slices.SortFunc(rivals, func(a, b *combination) int {
-		return cmp.Or(cmp.Compare(len(a.conditions), len(b.conditions)), compareSortKeys(a, b))
-	})
-	all := map[string][]NearMiss{}
-	for _, c := range firstPerPolicy(rivals) {
-		found := all[c.rule.Scope]
-		if len(found) == maxNear {
+		r := c.rule
+		if c.role != roleLimit || r.queryAttrs != nil || r.Expired(p.Now) || c.leftOut(p) == nil {
 			continue
 		}
-		missed := strings.Join(c.leftOut(p), " and ")
-		if !slices.ContainsFunc(found, func(earlier NearMiss) bool { return earlier.Missed == missed }) {
-			all[c.rule.Scope] = append(found, NearMiss{c.rule, missed})
+		for _, other := range applying[r.Scope] {
+			if other.rule != r && c.replaces(other) {
+				rivals[other.rule] = append(rivals[other.rule], c)
+			}
+		}
+	}
+	all := map[*Rule][]NearMiss{}
+	for replaced, found := range rivals {
+		slices.SortFunc(found, func(a, b *combination) int {
+			return cmp.Or(cmp.Compare(len(a.conditions), len(b.conditions)), compareSortKeys(a, b))
+		})
+		for _, c := range firstPerPolicy(found) {
+			missed := strings.Join(c.leftOut(p), " and ")
+			repeated := slices.ContainsFunc(all[replaced], func(earlier NearMiss) bool { return earlier.Missed == missed })
+			if !repeated && len(all[replaced]) < maxNear {
+				all[replaced] = append(all[replaced], NearMiss{c.rule, missed})
+			}
 		}
 	}
 	return all

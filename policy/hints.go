@@ -2,7 +2,6 @@ package policy
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/address"
@@ -125,14 +124,12 @@ func nameHint(name string) string {
 
 // queryHints warns if c has a condition on the query, and seems meant to replace a lower limit or a higher price.
 func (s *search) queryHints(c *combination) []Warning {
-	r, kinds := c.rule, []kind{kindClientWide, kindEndpoint, kindOther}
-	if c.kind == kindPrice {
-		kinds = []kind{kindPrice}
-	}
-	if r.queryAttrs == nil || !slices.Contains(kinds, c.kind) {
+	r := c.rule
+	limitOrPrice := c.role == roleLimit || c.role == rolePrice
+	if r.queryAttrs == nil || !limitOrPrice {
 		return nil
 	}
-	for _, other := range s.overlapping(c, r.Scope, c.below(), kinds...) {
+	for _, other := range s.overlapping(c, r.Scope, c.below(), c.role) {
 		if o := other.rule; o.queryAttrs == nil && (o.Price > r.Price || o.Window == r.Window && o.allowsLess(r)) {
 			return []Warning{r.hint("ATTR", "", fmt.Sprintf(
 				"a visitor chooses the query, so it cannot select a higher limit or a lower price: policy %s still applies", o.Name))}

@@ -152,9 +152,9 @@ func (x *index) appendHits(hits []hit, p *lookup) []hit {
 	return hits
 }
 
-// resolve appends the winners of each scope for the path of p.
+// resolve appends the picks of each scope for the path of p.
 func (x *index) resolve(p *lookup, picks []Pick) []Pick {
-	var buf [2][usualTies]*combination
+	var buf [2][usualMatches]*combination
 	rules, shadows := buf[0][:0], buf[1][:0]
 	hits := make([]hit, 0, fewHits)
 	if len(x.shapes) != 1 || x.shapes[0].count > fewHits {
@@ -176,7 +176,11 @@ func (x *index) resolve(p *lookup, picks []Pick) []Pick {
 		if len(rules)+len(shadows) == 0 || i+1 < len(hits) && hits[i+1].scope == h.scope {
 			continue
 		}
-		picks = append(picks, Pick{Scope: scopeName(h.scope.Value()), Rule: winningRule(rules), Shadow: winningRule(shadows)})
+		if len(rules) == 1 && len(shadows) == 0 {
+			picks = append(picks, Pick{Scope: scopeName(h.scope.Value()), Rule: rules[0].rule})
+		} else {
+			picks = appendPicks(picks, p.Request, rules, shadows)
+		}
 		rules, shadows = rules[:0], shadows[:0]
 	}
 	return picks

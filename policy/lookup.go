@@ -53,21 +53,21 @@ func (p *lookup) matchesEndpoint(endpoint *pattern) bool {
 	return len(p.Endpoint) > 0 && endpoint.matches(p.method, p.path, false)
 }
 
-// keepBest returns the best matches among best and those of list, which is sorted by sortKey.
-// They all have the same rank. It leaves out some that lose to another by name alone.
+// keepBest returns the matches of the best level among best and those of list, which is sorted by sortKey.
+// In a named scope, it leaves out some that lose to another by name alone.
 func (p *lookup) keepBest(best, list []*combination) []*combination {
 	for _, c := range list {
-		if len(best) > 0 && best[0].rank() < c.rank() {
+		if len(best) > 0 && best[0].level() < c.level() {
 			break
 		}
 		// To skip the comparison saves two cache misses.
 		if c.implied && !c.certain && !c.rule.appliesTo(p.Request) || !c.implied && !c.matches(p) {
 			continue
 		}
-		if len(best) > 0 && c.rank() < best[0].rank() {
+		if len(best) > 0 && c.level() < best[0].level() {
 			best = best[:0]
 		}
-		if best = append(best, c); !c.ranged {
+		if best = append(best, c); !c.stacks && !c.ranged {
 			break // the others of this rank have the same shape, and so no range either
 		}
 	}

@@ -68,8 +68,8 @@ func TestLoosePicks(t *testing.T) {
 	}
 	override := looseRequest("POST /API/login")
 	override.Client = []byte("vip")
-	if got := describePicks(v, override); got != "vip trial(POST /Api/Login/)" {
-		t.Errorf("a client's policy does not win loosely too: %s", got)
+	if got := describePicks(v, override); got != "vip trial(POST /Api/Login/) login(POST /api/login)" {
+		t.Errorf("a client's policy frees it from a loose one: %s", got)
 	}
 	if got := describePicks(v, request("endpoint=POST /API/LOGIN")); got != "all" {
 		t.Errorf("without LoosePath: %s", got)
@@ -190,8 +190,8 @@ func (f naiveForm) matches(one *Rule, req *Request) bool {
 	return matches(folded, strings.Join(filled, "/"))
 }
 
-// naiveLoose returns the policies that apply beside the exact winner of a scope and mode.
-func naiveLoose(all map[string]*Rule, req *Request, scope string, mode Mode) (winners []*Rule) {
+// naiveLoose returns the policies that apply beside the exact ones of a scope and mode.
+func naiveLoose(all map[string]*Rule, req *Request, scope string, mode Mode) (winners []string) {
 	_, path := cutPath(string(req.Endpoint))
 	forms := naiveForms(path, false)
 	for _, sent := range req.SentPaths {
@@ -199,17 +199,11 @@ func naiveLoose(all map[string]*Rule, req *Request, scope string, mode Mode) (wi
 	}
 	exact := naiveResolve(all, req, scope, mode)
 	for _, form := range forms {
-		var matching []*Rule
-		for _, r := range all {
-			for _, one := range naiveCombinations(r) {
-				if !r.Exempt && r.ScopeName() == scope && r.Mode == mode && form.matches(one, req) {
-					matching = append(matching, one)
-				}
+		for _, name := range naiveApplying(all, scope, mode, func(one *Rule) bool { return form.matches(one, req) }) {
+			isNew := !slices.Contains(exact, name) && !slices.Contains(winners, name)
+			if isNew && (form.sent || all[name].EndpointValues() != nil) {
+				winners = append(winners, name)
 			}
-		}
-		winner := all[naiveWinner(matching)]
-		if winner != nil && winner != exact && !slices.Contains(winners, winner) && (form.sent || winner.EndpointValues() != nil) {
-			winners = append(winners, winner)
 		}
 	}
 	return winners
@@ -221,12 +215,9 @@ func compareLoosePicks(t *rapid.T, v *View, all map[string]*Rule, req *Request) 
 	exact, exempt := slices.DeleteFunc(v.Resolve(req, nil), isExemption), naiveExemptions(all, req)
 	var want, loose []string
 	for _, scope := range []string{DefaultScope, "s"} {
-		for _, r := range slices.Concat(naiveLoose(all, req, scope, Enforce), naiveLoose(all, req, scope, Shadow)) {
-			if naiveLift(r, exempt) != nil {
-				want = append(want, r.Name)
-			}
-		}
+		want = slices.Concat(want, naiveLoose(all, req, scope, Enforce), naiveLoose(all, req, scope, Shadow))
 	}
+	want = naiveLift(all, want, exempt)
 	req.LoosePath = true
 	got := slices.DeleteFunc(v.Resolve(req, nil), isExemption)
 	var explained []Pick

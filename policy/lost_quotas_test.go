@@ -35,7 +35,7 @@ func TestLostQuotas(t *testing.T) {
 		{pro, "x TIER pro EXEMPT", all},
 		{pro, "x CLIENT a EXEMPT;y CLIENT a SCOPE quota" + minute, one},
 		{pro, "x SCOPE quota PRIORITY 5" + minute, all},
-		{pro + ";x CLIENT a" + minute, "p TIER pro" + aMonth, one},
+		{pro + ";x CLIENT a" + aMonth, "p TIER pro" + aMonth, one},
 		{pro + ";own CLIENT a" + month, "p", two},
 		{pro + " ENDPOINT /api/**", "p", all},
 		{pro + " ATTR model big", "p", all},

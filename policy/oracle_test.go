@@ -7,20 +7,85 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/rlserver/rlserver/limit"
 )
 
 // naiveResolve is the reference implementation of Resolve for one scope and mode. It scans all
 // policies and follows the documented order of precedence.
-func naiveResolve(all map[string]*Rule, req *Request, scope string, mode Mode) *Rule {
+func naiveResolve(all map[string]*Rule, req *Request, scope string, mode Mode) []string {
+	return naiveApplying(all, scope, mode, func(one *Rule) bool { return naiveMatches(one, req) })
+}
+
+// naiveApplying returns the sorted names of the policies that apply, among those that match.
+func naiveApplying(all map[string]*Rule, scope string, mode Mode, matches func(*Rule) bool) (names []string) {
 	var matching []*Rule
 	for _, r := range all {
 		for _, one := range naiveCombinations(r) {
-			if !r.Exempt && r.ScopeName() == scope && r.Mode == mode && naiveMatches(one, req) {
+			if !r.Exempt && r.ScopeName() == scope && r.Mode == mode && matches(one) {
 				matching = append(matching, one)
 			}
 		}
 	}
-	return all[naiveWinner(matching)]
+	if scope != DefaultScope {
+		return strings.Fields(naiveWinner(matching))
+	}
+	for _, r := range matching {
+		if !slices.ContainsFunc(matching, func(other *Rule) bool { return naiveReplaces(other, r) }) {
+			names = append(names, r.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// naiveReplaces is the manual's rule for two matching policies without a scope.
+func naiveReplaces(a, b *Rule) bool {
+	if a.Priority != b.Priority {
+		return a.Priority > b.Priority
+	}
+	own, others := naiveConditions(a), naiveConditions(b)
+	narrower, nowhereWider, namesAll := false, true, true
+	for field, text := range others {
+		within := own[field] != "" && naiveWithin(field, own[field], text)
+		namesAll = namesAll && within
+		if naiveBits(text) != "" {
+			nowhereWider = nowhereWider && within
+			narrower = narrower || len(naiveBits(own[field])) > len(naiveBits(text))
+		}
+	}
+	moreSpecific := naiveBefore(a, b) || !naiveBefore(b, a) && narrower && nowhereWider
+	if a.Block || b.Block {
+		return moreSpecific && !a.Block && namesAll
+	}
+	isQuota := func(r *Rule) bool { return r.Window >= QuotaWindow && r.Algorithm != limit.Concurrency }
+	oneKind := slices.Equal(a.perNames(), b.perNames()) && a.Cost == b.Cost && isQuota(a) == isQuota(b) &&
+		(a.Algorithm == limit.Concurrency) == (b.Algorithm == limit.Concurrency)
+	if (a.Endpoint == "") != (b.Endpoint == "") {
+		return moreSpecific && oneKind && a.Endpoint != "" && !isQuota(a)
+	}
+	return moreSpecific && oneKind
+}
+
+func naiveConditions(r *Rule) map[string]string {
+	all := map[string]string{"client": r.Client, "tier": r.Tier, "endpoint": r.Endpoint}
+	for _, a := range r.Attrs {
+		all[a.Name] = a.Pattern
+	}
+	maps.DeleteFunc(all, func(_, text string) bool { return text == "" })
+	return all
+}
+
+// naiveWithin reports whether the condition wide covers the condition narrow, if both match one value.
+func naiveWithin(field, narrow, wide string) bool {
+	switch {
+	case naiveBits(wide) != "":
+		return len(naiveBits(narrow)) >= len(naiveBits(wide))
+	case field != "endpoint":
+		return naiveGlob(wide, narrow)
+	}
+	deeper := strings.Replace(narrow, "**", "**/**/**/**", 1)
+	return naiveMatches(&Rule{Policy: Policy{Endpoint: wide}}, request("endpoint="+deeper))
 }
 
 // naiveCombinations returns a policy without lists for each combination of r's values.
@@ -138,12 +203,11 @@ func naiveExemptions(all map[string]*Rule, req *Request) map[string]bool {
 	return scopes
 }
 
-// naiveLift returns r, or nil if an exemption lifts it.
-func naiveLift(r *Rule, exemptions map[string]bool) *Rule {
-	if r != nil && (exemptions[r.ScopeName()] || exemptions[""] && !r.Block) {
-		return nil
-	}
-	return r
+// naiveLift removes the names of the policies that an exemption lifts.
+func naiveLift(all map[string]*Rule, names []string, exemptions map[string]bool) []string {
+	return slices.DeleteFunc(names, func(name string) bool {
+		return exemptions[all[name].ScopeName()] || exemptions[""] && !all[name].Block
+	})
 }
 
 func naiveMatchesAny(r *Rule, req *Request) bool {

@@ -21,9 +21,14 @@ const (
 	anyRank     = 4
 )
 
-// specificity appends the combination's sort key to b: its rank, and then the rule's name. Each scope
-// (a group of competing policies) has at most one winner for a request, which has the smallest rank of
-// all that match. The key does not depend on the request, so candidates can be sorted in advance.
+// priorityLen is the length of the priority at the start of a sort key.
+const priorityLen = 4
+
+// generalRank follows the priority in the sort key of a combination without CLIENT, ENDPOINT and TIER.
+const generalRank = string(rune(unnamed)) + string(rune(noEndpoint)) + string(rune(unnamed))
+
+// specificity appends the combination's sort key to b: its rank, and then the rule's name. A policy can replace
+// only those whose rank is no smaller. The key does not depend on the request, so candidates can be sorted in advance.
 //
 // The criteria of the rank are, in order: higher PRIORITY; CLIENT set; ENDPOINT exact, then with
 // wildcards, then unset; TIER set; more ATTRs without wildcards; more with wildcards. Wildcard endpoints
@@ -40,6 +45,10 @@ func (c *combination) specificity(b []byte) []byte {
 }
 
 func (c *combination) rank() string { return c.sortKey[:c.rankLen] }
+
+// level returns that start of the sort key by which a match replaces all others of its scope: the priority in
+// the default scope, and otherwise the whole rank.
+func (c *combination) level() string { return c.sortKey[:c.levelLen] }
 
 // countAttrs counts the ATTR conditions without and with a wildcard.
 func (c *combination) countAttrs() (exact, globs int) {
@@ -87,8 +96,8 @@ func (p *pattern) appendRanks(b []byte) []byte {
 
 func (p *pattern) ranks() string { return string(p.appendRanks(nil)) }
 
-// usualTies is how many matches of one rank a lookup holds without an allocation.
-const usualTies = 8
+// usualMatches is how many matches of one scope a lookup holds without an allocation.
+const usualMatches = 16
 
 // winner returns the one that takes precedence among matches of the same rank, and may overwrite tied.
 // Field by field, a range loses to a longer prefix on the same field. Of the rest, the first name wins.
@@ -104,17 +113,6 @@ func winner(tied []*combination) *combination {
 		done = longest.field
 	}
 	return slices.MinFunc(tied, compareSortKeys)
-}
-
-// winningRule returns the rule of winner, or nil if there is no match.
-func winningRule(tied []*combination) *Rule {
-	switch len(tied) {
-	case 0:
-		return nil
-	case 1:
-		return tied[0].rule
-	}
-	return winner(tied).rule
 }
 
 // longestRange returns the longest prefix on the first field with a range whose name sorts after done.

@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// rankedPolicies returns policies that all match rankedRequest, in order of precedence. Together
+// rankedPolicies returns policies of one scope that all match rankedRequest, in order of precedence. Together
 // they cover every criterion of that order.
 func rankedPolicies() []string {
-	return []string{
+	all := []string{
 		// PRIORITY outranks all other criteria.
 		"p1 PRIORITY 2",
 		"p2 PRIORITY 1",
@@ -57,7 +57,13 @@ func rankedPolicies() []string {
 		// A negative PRIORITY loses even to less specific policies.
 		"a PRIORITY -1 CLIENT c",
 	}
+	for i := range all {
+		all[i] += " SCOPE s"
+	}
+	return all
 }
+
+func winnerOf(v *View) string { return strings.Join(picked(v.Resolve(rankedRequest(), nil)), " ") }
 
 func rankedRequest() *Request {
 	return request("client=c", "tier=gold", "endpoint=GET /a/b", "x=1", "y=2", "z=3")
@@ -70,7 +76,7 @@ func TestSpecificityOfEachPair(t *testing.T) {
 		for j := i + 1; j < len(steps); j++ {
 			want, _, _ := strings.Cut(steps[i], " ")
 			for _, pair := range [][]string{{steps[i], steps[j]}, {steps[j], steps[i]}} {
-				if got := pick(viewOf(t, pair...), rankedRequest()); got != want {
+				if got := winnerOf(viewOf(t, pair...)); got != want {
 					t.Errorf("policies %q: picked %q", pair, got)
 				}
 			}
@@ -84,12 +90,12 @@ func TestSpecificityOfAll(t *testing.T) {
 	v := viewOf(t, steps...)
 	for _, step := range steps {
 		want, _, _ := strings.Cut(step, " ")
-		if got := pick(v, rankedRequest()); got != want {
+		if got := winnerOf(v); got != want {
 			t.Fatalf("picked %q, want %q", got, want)
 		}
 		v = v.Delete(want)
 	}
-	if got := pick(v, rankedRequest()); got != "" || v.Len() != 0 {
+	if got := winnerOf(v); got != "" || v.Len() != 0 {
 		t.Errorf("the empty view picked %q", got)
 	}
 }

@@ -10,45 +10,32 @@ import (
 	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
-// kind groups the policies that conflict with others in the same way.
-type kind uint8
+// role groups the policies that conflict with others in the same way.
+type role uint8
 
 const (
-	kindClientWide kind = iota // a limit with CLIENT, and without ENDPOINT and ATTR
-	kindEndpoint               // a limit with ENDPOINT
-	kindOther                  // any other limit
-	kindBlock
-	kindShadow
-	kindOff
-	kindPrice  // conflicts only with a price that has the same conditions
-	kindExempt // conflicts with nothing, and is not in orders
+	roleLimit role = iota
+	roleBlock
+	roleShadow
+	roleOff
+	rolePrice  // conflicts only with a price that has the same conditions
+	roleExempt // conflicts with nothing, and is not in orders
 )
 
-func (c *combination) classify() kind {
-	switch r := c.rule; {
-	case r.Exempt:
-		return kindExempt
-	case r.Mode == Off:
-		return kindOff
-	case r.HasPrice:
-		return kindPrice
-	case r.Mode == Shadow:
-		return kindShadow
-	case r.Blocks():
-		return kindBlock
-	}
-	return c.limitKind()
-}
-
-// limitKind returns the kind of an enforced limit with the conditions of c.
-func (c *combination) limitKind() kind {
+func (r *Rule) role() role {
 	switch {
-	case c.endpoint != nil:
-		return kindEndpoint
-	case c.client() != nil && len(c.rule.Attrs) == 0:
-		return kindClientWide
+	case r.Exempt:
+		return roleExempt
+	case r.Mode == Off:
+		return roleOff
+	case r.HasPrice:
+		return rolePrice
+	case r.Mode == Shadow:
+		return roleShadow
+	case r.Blocks():
+		return roleBlock
 	}
-	return kindOther
+	return roleLimit
 }
 
 // client returns the condition on the client, or nil.
@@ -83,7 +70,7 @@ func audienceOf(x *condition) audience {
 // with one are neighbors.
 type orders struct {
 	byClient combinationTree // by compareConditions, then by sort key
-	byKind   combinationTree // by compareKinds, then by sort key
+	byRole   combinationTree // by compareRoles, then by sort key
 }
 
 func newOrders() orders {
@@ -95,12 +82,12 @@ func newOrders() orders {
 			return a.sortKey < b.sortKey || a.sortKey == b.sortKey && a.number < b.number
 		}, btree.Options{NoLocks: true})
 	}
-	return orders{tree(compareConditions), tree(compareKinds)}
+	return orders{tree(compareConditions), tree(compareRoles)}
 }
 
-// compareKinds orders by scope, kind and audience.
-func compareKinds(a, b *combination) int {
-	return cmp.Or(strings.Compare(a.rule.Scope, b.rule.Scope), cmp.Compare(a.kind, b.kind), cmp.Compare(a.audience, b.audience))
+// compareRoles orders by scope, role and audience.
+func compareRoles(a, b *combination) int {
+	return cmp.Or(strings.Compare(a.rule.Scope, b.rule.Scope), cmp.Compare(a.role, b.role), cmp.Compare(a.audience, b.audience))
 }
 
 // compareClients orders by scope and audience, and single clients by name.
@@ -112,25 +99,25 @@ func compareClients(a, b *combination) int {
 	return order
 }
 
-// compareConditions orders like compareClients, and then by kind and conditions.
+// compareConditions orders like compareClients, and then by role and conditions.
 func compareConditions(a, b *combination) int {
-	if order := cmp.Or(compareClients(a, b), cmp.Compare(a.kind, b.kind)); order != 0 {
+	if order := cmp.Or(compareClients(a, b), cmp.Compare(a.role, b.role)); order != 0 {
 		return order
 	}
 	return slices.CompareFunc(a.conditions, b.conditions, (*condition).compare)
 }
 
 func (o orders) copy() orders {
-	return orders{combinationsIn(o.byClient).Copy(), combinationsIn(o.byKind).Copy()}
+	return orders{combinationsIn(o.byClient).Copy(), combinationsIn(o.byRole).Copy()}
 }
 
 func (o orders) add(combinations []*combination) {
 	var slice yield.Slice
 	for _, c := range combinations {
 		slice.Check()
-		if c.kind != kindExempt {
+		if c.role != roleExempt {
 			combinationsIn(o.byClient).Set(c)
-			combinationsIn(o.byKind).Set(c)
+			combinationsIn(o.byRole).Set(c)
 		}
 	}
 }
@@ -140,13 +127,13 @@ func (o orders) remove(combinations []*combination) {
 	for _, c := range combinations {
 		slice.Check()
 		combinationsIn(o.byClient).Delete(c)
-		combinationsIn(o.byKind).Delete(c)
+		combinationsIn(o.byRole).Delete(c)
 	}
 }
 
 // hasScope reports whether a limit or a block has the scope.
 func (o orders) hasScope(scope string) (has bool) {
-	combinationsIn(o.byKind).Ascend(pivot(scope, nil), func(c *combination) bool {
+	combinationsIn(o.byRole).Ascend(pivot(scope, nil), func(c *combination) bool {
 		has = c.rule.Scope == scope && !c.rule.HasPrice
 		return false
 	})
@@ -168,14 +155,18 @@ type search struct {
 	orders
 	compared    int // how many combinations it has examined
 	maxCompared int // above this, overlapping finds nothing
+
+	tighter map[*Rule]bool // the general limits that tighterWarnings has named
 }
 
 func newSearch(o orders, maxCompared int) *search {
 	if o.byClient == nil {
 		o = newOrders()
 	}
-	return &search{orders: o, maxCompared: maxCompared}
+	return &search{orders: o, maxCompared: maxCompared, tighter: map[*Rule]bool{}}
 }
+
+func (s *search) exhausted() bool { return s.compared > s.maxCompared }
 
 // scan appends to all the first combinations of tree that are wanted, at most one more than a warning
 // names. It begins at from, and ends at the first one that is not inRange.
@@ -222,32 +213,29 @@ func (c *combination) below() span {
 	return in
 }
 
-// overlapping returns other policies of a scope, a span and the given kinds that can match a request
-// that c matches, by precedence. It omits some only if it has found more combinations than a warning
-// names. If c names one client, the policies of other single clients cost nothing.
-func (s *search) overlapping(c *combination, scope string, in span, kinds ...kind) (all []*combination) {
-	if s.compared > s.maxCompared {
-		return nil
-	}
+// overlapping returns other policies of a scope, a span and a role that can match a request that c matches, by
+// precedence. It omits some if it has found more combinations than a warning names, or if the search is exhausted.
+// If c names one client, the policies of other single clients cost nothing.
+func (s *search) overlapping(c *combination, scope string, in span, role role) (all []*combination) {
 	wanted := func(other *combination) bool {
 		return other.rule.Name != c.rule.Name && in.has(other) && c.overlaps(other)
 	}
 	from := pivot(scope, nil)
-	inKind := func(other *combination) bool { return compareKinds(from, other) == 0 && other.sortKey < in.to }
-	ofClient := func(other *combination) bool { return compareClients(from, other) == 0 && other.kind == from.kind }
-	for _, from.kind = range kinds {
-		from.audience, from.sortKey = anyClient, in.from
-		all = s.scan(all, s.byKind, from, inKind, wanted)
-		if from.audience = oneClient; c.audience == oneClient {
-			from.conditions = c.conditions[:1]
-			all = s.scan(all, s.byClient, from, ofClient, wanted)
-		} else {
-			all = s.scan(all, s.byKind, from, inKind, wanted)
-		}
-		if client := c.client(); client == nil || client.form == rangeForm {
-			from.audience = rangeOfClients
-			all = s.scan(all, s.byKind, from, inKind, wanted)
-		}
+	from.role, from.sortKey = role, in.from
+	inRole := func(other *combination) bool {
+		return compareRoles(from, other) == 0 && other.sortKey < in.to && !s.exhausted()
+	}
+	ofClient := func(other *combination) bool { return compareClients(from, other) == 0 && other.role == role }
+	all = s.scan(all, s.byRole, from, inRole, wanted)
+	if from.audience = oneClient; c.audience == oneClient {
+		from.conditions = c.conditions[:1]
+		all = s.scan(all, s.byClient, from, ofClient, wanted)
+	} else {
+		all = s.scan(all, s.byRole, from, inRole, wanted)
+	}
+	if client := c.client(); client == nil || client.form == rangeForm {
+		from.audience = rangeOfClients
+		all = s.scan(all, s.byRole, from, inRole, wanted)
 	}
 	return onePerPolicy(all)
 }
@@ -256,12 +244,12 @@ func (s *search) overlapping(c *combination, scope string, in span, kinds ...kin
 // either they or c never apply as a result. They are sorted by precedence.
 func (s *search) twins(c *combination) (all []*combination) {
 	wanted := func(other *combination) bool { return other.rule.Name != c.rule.Name && c.isTwin(other) }
-	from := &combination{rule: c.rule, conditions: c.conditions, kind: c.kind, audience: c.audience}
+	from := &combination{rule: c.rule, conditions: c.conditions, role: c.role, audience: c.audience}
 	same := func(other *combination) bool { return compareConditions(from, other) == 0 }
-	if c.rule.Mode == Enforce && c.kind != kindPrice {
-		from.kind = c.limitKind()
+	if c.rule.Mode == Enforce && c.role != rolePrice {
+		from.role = roleLimit
 		all = s.scan(all, s.byClient, from, same, wanted)
-		from.kind = kindBlock
+		from.role = roleBlock
 	}
 	return onePerPolicy(s.scan(all, s.byClient, from, same, wanted))
 }
@@ -270,8 +258,7 @@ func (s *search) twins(c *combination) (all []*combination) {
 func (c *combination) isTwin(other *combination) bool {
 	first, second := byPrecedence(c, other)
 	same := slices.CompareFunc(c.conditions, other.conditions, (*condition).compare) == 0
-	// An enforced block that loses gets the warning of blockConflicts.
-	return same && second.kind != kindBlock && first.needsNoMoreThan(second)
+	return same && first.replaces(second) && first.needsNoMoreThan(second)
 }
 
 // onePerPolicy sorts combinations by sort key, and keeps the first of each policy.

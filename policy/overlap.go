@@ -1,10 +1,6 @@
 package policy
 
-import (
-	"fmt"
-	"slices"
-	"strings"
-)
+import "strings"
 
 // maxNamed limits how many policies or values a message names.
 const maxNamed = 5
@@ -65,64 +61,21 @@ func covers(wide, segment string) bool {
 	return open && strings.HasPrefix(segment, start)
 }
 
-// unconditional reports whether the rule has no condition besides CLIENT.
-func (r *Rule) unconditional() bool {
-	return !slices.ContainsFunc(r.lists, func(l conditionList) bool { return l[0].field != attrClient }) &&
-		!slices.ContainsFunc(r.Per, func(name string) bool { return name != attrClient })
-}
-
-// otherScopeWarnings warns if c sets the limit of one client, but policies in other scopes limit
-// that client too. An operator who raises the limit would otherwise expect the client to pass.
-func (s *search) otherScopeWarnings(c *combination, scopes []string) []Warning {
-	r := c.rule
-	if c.client() == nil || c.kind >= kindBlock {
-		return nil
-	}
+// namesOf lists the policies of the first few combinations.
+func namesOf(all []*combination) string {
 	var names []string
-	for _, scope := range scopes {
-		if scope == r.Scope {
-			continue
-		}
-		for _, other := range s.overlapping(c, scope, everything(), kindClientWide, kindEndpoint, kindOther, kindBlock) {
-			names = append(names, fmt.Sprintf("%s (scope %s)", other.rule.Name, other.rule.ScopeName()))
-			if other.rule.unconditional() {
-				break // the policies after it never apply to this client
-			}
-		}
+	for _, c := range all[:min(len(all), maxNamed+1)] {
+		names = append(names, c.rule.Name)
 	}
-	if len(names) == 0 {
-		return nil
-	}
-	return []Warning{r.warning("SCOPE", fmt.Sprintf("it applies only in scope %s, so client %s is still limited by %s",
-		r.ScopeName(), quote(c.client().text), joinNames(names)))}
-}
-
-// blockConflicts warns if c is a block that other policies override, or if c overrides blocks.
-func (s *search) blockConflicts(c *combination) []Warning {
-	r := c.rule
-	var others []*combination
-	if c.kind == kindBlock {
-		others = s.overlapping(c, r.Scope, c.above(), kindClientWide, kindEndpoint, kindOther)
-	} else if c.kind < kindBlock {
-		others = s.overlapping(c, r.Scope, c.below(), kindBlock)
-	}
-	var names []string
-	for _, other := range others {
-		names = append(names, other.rule.Name)
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	format := "in scope %s it takes precedence over the block %s, so requests that match both are not blocked: give the block its own SCOPE"
-	if r.Blocks() {
-		format = "in scope %s this block is overridden by %s, so requests that match both are not blocked: give the block its own SCOPE"
-	}
-	return []Warning{r.warning("", fmt.Sprintf(format, r.ScopeName(), joinNames(names)))}
+	return joinNames(names)
 }
 
 func joinNames(names []string) string {
-	if len(names) > maxNamed {
+	switch last := len(names) - 1; {
+	case last >= maxNamed:
 		return strings.Join(names[:maxNamed], ", ") + " and others"
+	case last > 0:
+		return strings.Join(names[:last], ", ") + " and " + names[last]
 	}
-	return strings.Join(names, ", ")
+	return strings.Join(names, "")
 }

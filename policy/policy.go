@@ -48,7 +48,7 @@ type Attr struct {
 	Pattern string // the required value: exact text, an IP address or CIDR range, or a glob with * and ?
 }
 
-// DefaultScope is the scope of policies that do not set one.
+// DefaultScope is the scope of policies that do not set one. It is the only one in which several can apply.
 const DefaultScope = "default"
 
 // Policy is a named limit and the requests to which it applies. The zero value of an optional
@@ -111,8 +111,8 @@ type Policy struct {
 	// Prefetch lets a node or gateway charge units of a busy bucket in advance, if another node owns it.
 	Prefetch bool
 
-	Scope    string // group in which at most one policy decides; empty means DefaultScope, except with Exempt
-	Priority int64  // the matching policy with the highest priority wins in its scope
+	Scope    string // names a group of which at most one policy applies; empty means DefaultScope, except with Exempt
+	Priority int64  // a matching policy replaces all of its scope that have a lower priority
 
 	Algorithm limit.Algorithm
 	OnError   OnError
@@ -226,7 +226,7 @@ type Rule struct {
 	lists     []conditionList // on the client, the tier, the endpoint and each attribute, as far as it has any
 	typos     []Warning       // the results of findTypos and findHints
 	keyPrefix string          // common prefix of the keys of this rule's buckets
-	countsBy  string          // see counting
+	kind      string          // see kindOfLimit
 	sameSince uint64          // version since which only limits and failure settings changed; 0 means Version
 
 	sharePrefix []byte // keyPrefix for the results of Share

@@ -8,7 +8,7 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// A request gets one policy from each scope. This file warns about algorithms that do not work together there.
+// This file warns about algorithms that do not work together in one request.
 
 // comparedPerScope is what the search of one scope counts as, so that many scopes also exhaust search.maxCompared.
 const comparedPerScope = 50
@@ -22,7 +22,7 @@ func (r *Rule) clashesWith(other *Rule) bool {
 	return other.mayClash() && (r.Algorithm == limit.LeakyBucket || other.Algorithm == limit.LeakyBucket)
 }
 
-// stackWarnings warns if c clashes with a policy of one of the other scopes.
+// stackWarnings warns if c clashes with a policy of one of the scopes.
 func (s *search) stackWarnings(c *combination, scopes []string) []Warning {
 	r := c.rule
 	if !r.mayClash() {
@@ -30,36 +30,15 @@ func (s *search) stackWarnings(c *combination, scopes []string) []Warning {
 	}
 	clashing := everything()
 	clashing.has = func(other *combination) bool {
-		return r.clashesWith(other.rule) && c.overlaps(other) && !s.alwaysLoses(c, other) && !s.alwaysLoses(other, c)
+		return r.clashesWith(other.rule) && c.overlaps(other) && s.applyTogether(c, other)
 	}
 	for _, scope := range scopes {
-		if scope == r.Scope {
-			continue
-		}
-		if others := s.overlappingLimits(c, scope, clashing); len(others) > 0 {
+		s.compared += comparedPerScope
+		if others := s.overlapping(c, scope, clashing, roleLimit); len(others) > 0 {
 			return []Warning{r.clashWarning(others[0].rule)}
 		}
 	}
 	return nil
-}
-
-func (s *search) overlappingLimits(c *combination, scope string, in span) []*combination {
-	s.compared += comparedPerScope
-	return s.overlapping(c, scope, in, kindClientWide, kindEndpoint, kindOther)
-}
-
-// alwaysLoses reports whether c is overridden in its scope for all requests that other matches too. It finds only
-// a policy that repeats conditions of these two.
-func (s *search) alwaysLoses(c, other *combination) bool {
-	isNew := func(x *condition) bool {
-		same := func(y *condition) bool { return y != nil && x.compare(y) == 0 }
-		return !same(c.on(x.field)) && !same(other.on(x.field))
-	}
-	winners := c.above()
-	winners.has = func(w *combination) bool {
-		return w.precedes(c) && !slices.ContainsFunc(w.conditions, isNew) && w.needsNoMoreThan(c)
-	}
-	return len(s.overlappingLimits(c, c.rule.Scope, winners)) > 0
 }
 
 func (r *Rule) clashWarning(other *Rule) Warning {
@@ -79,7 +58,7 @@ func (o orders) changedStackWarnings(changes []Change, maxCompared int) (all []W
 	var scopes []string
 	find := func(c *combination) []Warning { return s.stackWarnings(c, scopes) }
 	for _, change := range changes {
-		if len(all) == maxWarnings || s.compared > maxCompared {
+		if len(all) == maxWarnings || s.exhausted() {
 			break
 		}
 		if change.New == nil || !change.New.mayClash() {
@@ -95,7 +74,7 @@ func (o orders) changedStackWarnings(changes []Change, maxCompared int) (all []W
 
 func (o orders) scopesThatMayClash() (scopes []string) {
 	var slice yield.Slice
-	for c := range combinationsIn(o.byKind).Scan {
+	for c := range combinationsIn(o.byRole).Scan {
 		slice.Check()
 		if c.rule.mayClash() {
 			scopes = append(scopes, c.rule.Scope)

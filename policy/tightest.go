@@ -7,7 +7,7 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// Answer is the decision of the one policy that applies to a request in a scope (a policy group).
+// Answer is the decision of one of the policies that apply to a request.
 type Answer struct {
 	Scope    string
 	Decision limit.Decision

@@ -49,14 +49,14 @@ type View struct {
 	plans  sync.Map // the results of plansOfKey
 }
 
-// Pick holds the policies that apply to a request in one scope.
+// Pick holds a policy that applies to a request, and a shadow policy of the same scope.
 type Pick struct {
 	Scope  string
-	Rule   *Rule // the deciding policy; nil if only a shadow policy matches
-	Shadow *Rule // the most specific matching policy in shadow mode, or nil
+	Rule   *Rule // the deciding policy; nil if there is only a shadow policy
+	Shadow *Rule // a policy that applies among those in shadow mode, or nil
 
 	// Loose marks policies that win only loosely (Request.LoosePath), and apply beside those of the
-	// scope's other Pick. Their buckets need the endpoint from Rule.AppendLooseEndpoint.
+	// scope's other picks. Their buckets need the endpoint from Rule.AppendLooseEndpoint.
 	Loose bool
 
 	// Exempt is an exemption that matches. In a result of Resolve it has a Pick of its own, whose Scope
@@ -297,8 +297,8 @@ func (v *View) summarize(r *Rule, sign int) {
 	v.uses.add(v.prices.shapes)
 }
 
-// Resolve finds the policies that apply to a request. It appends to picks one Pick for each scope
-// with a match: the default scope first, then the others by name. With
+// Resolve finds the policies that apply to a request. It appends to picks those of the default scope, the most
+// specific first, and then one for each other scope with a match, by name. With
 // req.LoosePath, the Loose picks follow, and then those that the query adds; no two picks have the same bucket. The picks
 // of matching exemptions come last, and what they lift is left out. Resolve does not usually allocate if picks has enough capacity.
 func (v *View) Resolve(req *Request, picks []Pick) []Pick {

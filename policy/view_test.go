@@ -53,7 +53,10 @@ func drawPolicy(t *rapid.T) Policy {
 	case "block":
 		p.Block = true
 	default:
-		p.Limit, p.Window = rapid.Int64Range(1, 3).Draw(t, "limit"), 1_000_000_000
+		p.Limit = rapid.Int64Range(1, 3).Draw(t, "limit")
+		p.Window = rapid.SampledFrom([]int64{1e9, 1e9, 60e9, QuotaWindow}).Draw(t, "window")
+		p.Algorithm = rapid.SampledFrom([]limit.Algorithm{0, 0, 0, 0, limit.Concurrency}).Draw(t, "algorithm")
+		p.Cost = maybe("cost", "", "", "tokens")
 		p.Prefix4 = rapid.SampledFrom([]int64{0, 24}).Draw(t, "prefix4")
 	}
 	switch maybe("per", "-", "tier", "l") {
@@ -131,31 +134,30 @@ func compareWithScan(t *rapid.T, v *View, all map[string]*Rule, req *Request) {
 	if v.Len() != len(all) {
 		t.Fatalf("%d policies, want %d", v.Len(), len(all))
 	}
-	got, exempt := map[string]Pick{}, map[string]bool{}
-	for _, p := range v.Resolve(req, nil) {
-		if p.Exempt == nil {
-			got[p.Scope] = p
-		} else if naiveMatchesAny(p.Exempt, req) {
+	picks, exempt := v.Resolve(req, nil), map[string]bool{}
+	for _, p := range picks {
+		if p.Exempt != nil && naiveMatchesAny(p.Exempt, req) {
 			exempt[p.Scope] = true
 		}
 	}
 	if want := naiveExemptions(all, req); !maps.Equal(exempt, want) {
 		t.Fatalf("%+v is exempt in %v, want %v", req, exempt, want)
 	}
+	var want []string
 	for _, scope := range []string{DefaultScope, "s"} {
-		want := Pick{Scope: scope, Rule: naiveResolve(all, req, scope, Enforce), Shadow: naiveResolve(all, req, scope, Shadow)}
-		want.Rule, want.Shadow = naiveLift(want.Rule, exempt), naiveLift(want.Shadow, exempt)
-		if want.Rule == nil && want.Shadow == nil {
-			want.Scope = ""
-		}
-		if got[scope] != want {
-			t.Fatalf("%+v resolves to %+v in scope %s, want %+v", req, got[scope], scope, want)
-		}
-		for _, e := range v.Explain(req) {
-			if e.Scope == scope && (e.Rule != want.Rule || e.Shadow != want.Shadow) {
-				t.Fatalf("explained %+v, want %+v", e.Pick, want)
-			}
-		}
+		want = slices.Concat(want, naiveResolve(all, req, scope, Enforce), naiveResolve(all, req, scope, Shadow))
+	}
+	want = naiveLift(all, want, exempt)
+	slices.Sort(want)
+	if got := picked(picks); !slices.Equal(got, want) {
+		t.Fatalf("%+v resolves to %q, want %q", req, got, want)
+	}
+	var explained []Pick
+	for _, e := range v.Explain(req) {
+		explained = append(explained, e.Pick)
+	}
+	if got := picked(explained); !slices.Equal(got, want) {
+		t.Fatalf("explained %q, want %q", got, want)
 	}
 	var names []string
 	p := v.lookup(req)

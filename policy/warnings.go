@@ -9,7 +9,7 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// maxConflicts limits a policy's warnings about overrides, and also those about twins.
+// maxConflicts limits a policy's warnings about twins.
 const maxConflicts = 3
 
 // maxWarnings limits the warnings of one sort about one document.
@@ -20,6 +20,7 @@ const maxWarnings = 1000
 const (
 	baseCompared      = 10_000_000
 	comparedPerChange = 100
+	comparedAgain     = 20_000 // for a policy that is already stored
 )
 
 // minSlidingLimit is the lowest LIMIT that ALGO sliding-window accepts without a warning. Under
@@ -66,25 +67,25 @@ func (r *Rule) Warnings() []Warning {
 	return all
 }
 
-// Warnings returns the warnings about adding r to v: those of Rule.Warnings, conflicts in which
-// one policy hides another, other scopes that limit r's client, and too many patterns that are not indexed.
+// Warnings returns the warnings about adding r to v: those of Rule.Warnings, and those that Conflicts describes.
 func (v *View) Warnings(r *Rule) []string {
 	var all []string
 	var combinations []*combination
+	s, scopes := newSearch(v.orders, baseCompared), v.scopes()
+	stored := v.Get(r.Name) == r // all was examined when r was stored, and RL.EXPLAIN must not take as long
+	if stored {
+		s.maxCompared = comparedAgain
+	}
 	for c := range r.combinations() {
-		if len(combinations) > maxUnindexed && v.Get(r.Name) == r {
-			break // all were examined when r was stored, and RL.EXPLAIN must not take as long
+		if len(combinations) > maxUnindexed && stored {
+			break
 		}
 		combinations = append(combinations, c)
 	}
-	s, scopes := newSearch(v.orders, baseCompared), v.scopes()
 	crowds := newCrowds(v, func(name string) bool { return name == r.Name })
-	otherScopes := func(c *combination) []Warning { return s.otherScopeWarnings(c, scopes) }
 	found := slices.Concat(r.Warnings(), s.unusedScopeWarnings(r), r.abandonedWarnings(v.Get(r.Name)),
 		v.uncountedPriceWarnings([]Change{{Name: r.Name, New: r}}))
-	for _, find := range []func(*combination) []Warning{
-		s.blockConflicts, s.overrides, s.twinWarnings, s.tieWarnings, s.keyScopeWarnings, s.queryHints, otherScopes, crowds.add,
-	} {
+	for _, find := range []func(*combination) []Warning{s.twinWarnings, s.tighterWarnings, s.queryHints, crowds.add} {
 		found = append(found, firstFound(combinations, find)...)
 	}
 	found = append(found, firstFound(combinations, func(c *combination) []Warning { return s.stackWarnings(c, scopes) })...)
@@ -121,12 +122,10 @@ func Conflicts(set []*Rule) []Warning {
 	return new(View).Conflicts(changes)
 }
 
-// Conflicts returns warnings about the policies that changes add or modify, if they hide another policy
-// or are hidden by it. A policy hides another if it wins for requests that the other is meant to limit.
-// Up to 1,000 warnings about policies that never apply come first, then as many about ties, and as many about
-// overrides and blocks. A changed policy gets at most one of each sort. Last come those about exemptions for unused
-// scopes, about the scope of a limit for API keys, about a new BUCKET, about too many patterns that are not
-// indexed, about prices that nothing counts, and about algorithms that clash.
+// Conflicts returns warnings about the policies that changes add or modify. Up to 1,000 warnings about policies
+// that never apply come first, and then as many about general limits that are tighter than a tier's or a client's.
+// Last come those about too many patterns that are not indexed, about exemptions for unused scopes, about a new
+// BUCKET, about prices that nothing counts, and about algorithms that clash.
 func (v *View) Conflicts(changes []Change) []Warning {
 	maxCompared := baseCompared
 	for _, change := range changes {
@@ -148,9 +147,7 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 		}
 	}
 	crowds := newCrowds(v, func(name string) bool { return replaced[name] })
-	ties := newTieSearch(s.orders, maxCompared)
-	var twins, overlaps, others []Warning
-	gaveUp := false
+	var twins, tighter, others []Warning
 	for _, change := range changes {
 		slice.Check()
 		r := change.New
@@ -161,60 +158,38 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 		if len(twins) < maxWarnings {
 			twins = appendFirst(twins, firstFound(combinations, s.twinWarnings))
 		}
-		ties.add(combinations)
-		if !gaveUp && len(overlaps) < maxWarnings {
-			overlaps = appendFirst(overlaps, append(firstFound(combinations, s.blockConflicts), firstFound(combinations, s.overrides)...))
-			if gaveUp = s.compared > maxCompared; gaveUp {
-				overlaps = append(overlaps, r.warning("",
-					"it and the policies after it were not checked for overrides and overridden blocks, because that needs too many comparisons"))
-			}
-		}
 		others = append(others, firstFound(combinations, crowds.add)...)
 		s.add(combinations)
 	}
 	for _, change := range changes {
-		if change.New != nil {
-			others = append(others, s.unusedScopeWarnings(change.New)...)
-			if change.New.CountsBy(PerAPIKey) {
-				others = append(others, firstFound(slices.Collect(change.New.combinations()), s.keyScopeWarnings)...)
-			}
-			if change.New.queryAttrs != nil {
-				others = append(others, firstFound(slices.Collect(change.New.combinations()), s.queryHints)...)
-			}
-			others = append(others, change.New.abandonedWarnings(change.Old)...)
+		slice.Check()
+		r := change.New
+		if r == nil {
+			continue
 		}
+		if len(tighter) < maxWarnings && r.HasBuckets() && !s.exhausted() {
+			tighter = append(tighter, firstFound(slices.Collect(r.combinations()), s.tighterWarnings)...)
+			if s.exhausted() {
+				tighter = append(tighter, r.hint("", "",
+					"it and the policies after it were not checked for tighter limits, because that needs too many comparisons"))
+			}
+		}
+		others = append(others, s.unusedScopeWarnings(r)...)
+		if r.queryAttrs != nil {
+			others = append(others, firstFound(slices.Collect(r.combinations()), s.queryHints)...)
+		}
+		others = append(others, r.abandonedWarnings(change.Old)...)
 	}
 	others = append(others, v.uncountedPriceWarnings(changes)...)
 	others = append(others, s.changedStackWarnings(changes, maxCompared)...)
-	return slices.Concat(twins, ties.found, overlaps, others[:min(len(others), maxWarnings)])
+	return slices.Concat(twins, tighter, others[:min(len(others), maxWarnings)])
 }
 
 func appendFirst(all, found []Warning) []Warning { return append(all, found[:min(len(found), 1)]...) }
 
-// overrides warns if c is a client's policy that frees the client from an endpoint's policy, or the
-// reverse.
-func (s *search) overrides(c *combination) (all []Warning) {
-	r := c.rule
-	var others []*combination
-	switch c.kind {
-	case kindClientWide:
-		others = s.overlapping(c, r.Scope, c.below(), kindEndpoint)
-	case kindEndpoint:
-		others = s.overlapping(c, r.Scope, c.above(), kindClientWide)
-	default:
-	}
-	for _, other := range others[:min(len(others), maxConflicts)] {
-		first, second := byPrecedence(c, other)
-		all = append(all, r.warning("", fmt.Sprintf(
-			"in scope %s policy %s overrides %s, so the limit on %s does not apply to client %s: give %s its own SCOPE if it must always apply",
-			r.ScopeName(), first.rule.Name, second.rule.Name, second.on(attrEndpoint), quote(first.client().text), second.rule.Name)))
-	}
-	return all
-}
-
 // twinWarnings warns if c and another policy match the same requests, so that only one of them applies.
 func (s *search) twinWarnings(c *combination) (all []Warning) {
-	if c.kind == kindOff || c.kind == kindExempt {
+	if c.role == roleOff || c.role == roleExempt {
 		return nil
 	}
 	r, others := c.rule, s.twins(c)
@@ -238,10 +213,10 @@ func (s *search) twinWarnings(c *combination) (all []Warning) {
 
 // twinAdvice returns the end of the warning about two policies of which the second never applies.
 func (s *search) twinAdvice(first, second *combination) string {
-	if first.kind == kindPrice || first.kind == kindBlock {
+	if first.role == rolePrice || first.role == roleBlock {
 		return "" // no scope would make the second apply
 	}
-	return s.bothAdvice(first.rule, second.rule)
+	return "; if both shall apply, add " + s.ownScope(second.rule)
 }
 
 func byPrecedence(a, b *combination) (first, second *combination) {

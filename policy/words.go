@@ -43,8 +43,9 @@ func Words() []Word {
 			"and `/users/**` also matches deeper paths such as /users/7/posts", endpointFields),
 		attrWord(),
 		perWord(),
-		textWord("SCOPE", "names the policy's scope. The default is the scope `"+DefaultScope+"`", func(p *Policy) *string { return &p.Scope }),
-		numberWord("PRIORITY", "ranks the matching policies of a scope, and the highest wins. The range is "+
+		textWord("SCOPE", "names a group of policies, of which only the most specific match applies. "+
+			"The scope `"+DefaultScope+"` is the same as none", func(p *Policy) *string { return &p.Scope }),
+		numberWord("PRIORITY", "makes the policy replace all of its scope that have a lower priority. The range is "+
 			"-1000000000 to 1000000000, and the default is 0", -MaxPriority, MaxPriority, func(p *Policy) *int64 { return &p.Priority }),
 		respelled(input.UsualFallback,
 			choiceWord("ONERROR", "on_error", "selects the fallback for when the bucket's owner does not answer. "+

@@ -112,7 +112,7 @@ func TestPlansSayWhichCountsReturn(t *testing.T) {
 		"tier with another PER": {
 			func(p *planner) {
 				p.record(policy.RecordChange{Name: "acme", Tier: new("team"), Attrs: map[string]string{"team": "red"}})
-			}, false, []string{stay},
+			}, false, nil, // both quotas apply
 		},
 		"deleted policy": {func(p *planner) { p.change(PolicyDelete{Name: "p"}) }, true, []string{"those used since do not count"}},
 		"deleted record": {

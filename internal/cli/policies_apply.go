@@ -47,6 +47,9 @@ func applyPolicies(c *call) action {
 			return fmt.Errorf("%s: %w", file.name, err)
 		}
 		file.printWarnings(c, result.Warnings...)
+		if len(result.Changes) > 0 {
+			file.printTogether(c.Stdout)
+		}
 		printLines(c.Stdout, result.Temporary)
 		printChanges(c.Stdout, result.Changes, opts.dryRun)
 		return nil

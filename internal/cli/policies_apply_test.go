@@ -19,7 +19,7 @@ func TestApplyPolicies(t *testing.T) {
 		writes int
 	}{
 		{"apply --dry-run " + file, "", "+ a  LIMIT 1 WINDOW 1s\n+ b  LIMIT 1 WINDOW 1s\na dry run: 2 to add, 0 to change, 0 to delete\n", "", 0},
-		{"apply " + file, "", "+ a  LIMIT 1 WINDOW 1s\n+ b  LIMIT 1 WINDOW 1s\n2 added, 0 changed, 0 deleted\n", "a b", 1},
+		{"apply " + file, "", "  a applies together with b.\n  b applies together with a.\n+ a  LIMIT 1 WINDOW 1s\n+ b  LIMIT 1 WINDOW 1s\n2 added, 0 changed, 0 deleted\n", "a b", 1},
 		{"apply " + file, "", "nothing to change\n", "a b", 1},
 		{"apply --keep -", document("a 2", "c 1"), "~ a  LIMIT 1 -> 2\n+ c  LIMIT 1 WINDOW 1s\n1 added, 1 changed, 0 deleted\n", "a b c", 2},
 		{"apply - --dry-run", document("a 2", "c 1"), "- b  LIMIT 1 WINDOW 1s\na dry run: 0 to add, 0 to change, 1 to delete\n", "a b c", 2},
@@ -27,11 +27,7 @@ func TestApplyPolicies(t *testing.T) {
 		{"apply -", `{"policies": [{"name": "a", "limit": 2, "window": "1s"}]}`, "- c  LIMIT 1 WINDOW 1s\n0 added, 0 changed, 1 deleted\n", "a", 4},
 		{"apply -", "policies: []\n", "- a  LIMIT 2 WINDOW 1s\n0 added, 0 changed, 1 deleted\n", "", 5},
 	} {
-		warning := ""
-		if strings.Contains(step.stdout, "+ ") { // all policies here have the same conditions
-			warning = "never applies"
-		}
-		h.run(t, step.stdin, strings.Fields(step.words)...).expect(t, 0, step.stdout, warning)
+		h.run(t, step.stdin, strings.Fields(step.words)...).expect(t, 0, step.stdout, "")
 		if have := h.policies.names(); have != step.have || h.policies.writes != step.writes {
 			t.Errorf("after %s: %q and %d writes, want %q and %d", step.words, have, h.policies.writes, step.have, step.writes)
 		}
@@ -43,10 +39,10 @@ func TestApplyWarnsOfHiddenPolicies(t *testing.T) {
 	h := hostPolicies(t, nil, nil)
 	many := "policies:\n"
 	for i := range 1500 {
-		many += fmt.Sprintf("- {name: c%d, limit: 1, window: 1s, client: c%[1]d}\n", i)
+		many += fmt.Sprintf("- {name: c%d, limit: 1, window: 1s, client: c%[1]d, scope: s}\n", i)
 	}
 	h.run(t, many, "apply", "-").expect(t, 0, "1500 added", "")
-	const hidden = "- {name: z, limit: 9, window: 1s, client: c999, algo: sliding-window}\n"
+	const hidden = "- {name: z, limit: 9, window: 1s, client: c999, scope: s, algo: sliding-window}\n"
 	for _, got := range []outcome{
 		h.run(t, many+hidden, "apply", "--dry-run", "-"),
 		h.run(t, "policies:\n"+hidden, "apply", "--keep", "-"),

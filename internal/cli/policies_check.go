@@ -15,7 +15,8 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-const checkHelp = `FILE is YAML or JSON; use - for standard input. Warnings go to standard error.
+const checkHelp = `FILE is YAML or JSON; use - for standard input. The output says which policies
+replace each other, and which apply together. Warnings go to standard error.
 They change the exit code only with --strict. That accepts the hints about
 names such as ip, which your application may send as attributes.
 
@@ -37,6 +38,7 @@ func checkPolicies(c *call) action {
 		if strict && len(serious) > 0 {
 			return fmt.Errorf("%s has %s, and --strict allows none", file.name, display.Plural(len(serious), "warning"))
 		}
+		file.printTogether(c.Stdout)
 		fmt.Fprintf(c.Stdout, "%s is ok (policies: %d)\n", file.name, len(file.policies))
 		return nil
 	}
@@ -96,6 +98,13 @@ func readArgument(path string, stdin io.Reader) (name string, file input.File, e
 func (c *call) encodingFlag(encoding *input.Encoding, of string) {
 	c.flags.Func("encoding", "`name` of the encoding of "+of+", such as windows-1250 "+
 		"(default: UTF-8, or UTF-16 with a byte order mark)", encoding.Set)
+}
+
+// printTogether says which of the file's policies replace each other, and which apply together.
+func (f policyFile) printTogether(w io.Writer) {
+	for _, sentence := range policy.Together(f.policies) {
+		printWrapped(w, "  ", sentence)
+	}
 }
 
 // printWarnings prints the file's warnings, and then those of the server that differ from them.

@@ -68,7 +68,7 @@ func TestExportPages(t *testing.T) {
 	for i := range n {
 		all = append(all, fmt.Sprintf("p%04d 1", i))
 	}
-	h.run(t, document(all...), "apply", "-").expect(t, 0, fmt.Sprintf("%d added", n), "never applies")
+	h.run(t, document(all...), "apply", "-").expect(t, 0, fmt.Sprintf("%d added", n), "")
 	out := h.run(t, "", "export")
 	if got := strings.Count(out.stdout, "name: "); out.code != 0 || got != n {
 		t.Errorf("%d policies, want %d; exit %d %s", got, n, out.code, out.stderr)

@@ -13,15 +13,16 @@ func TestPoliciesCheck(t *testing.T) {
 	const long = "policies: [{name: a, limit: 200000, window: 1s, algo: sliding-log}]"
 	runPolicyWords(t, nil, "", "check", servertest.WriteFile(t, "p.yaml", misspelled)).expect(t, 0, "is ok (policies: 1)", "p.yaml: policy p (line 5): ENDPOINT")
 	runPolicyWords(t, nil, document("a 1", "b -1"), "check", "-").expect(t, 1, "", "standard input: policies[1] (line 3): limit must be")
-	runPolicyWords(t, nil, document("a 1", "b 1"), "check", "-").expect(t, 0, "is ok", "policy b: policy a matches the same requests")
+	runPolicyWords(t, nil, document("a 1", "b 1"), "check", "-").
+		expect(t, 0, "  a applies together with b.\n  b applies together with a.\nstandard input is ok", "")
 	runPolicyWords(t, nil, long, "check", "-").expect(t, 1, "", "must be at most 100000")
 	runPolicyWords(t, nil, long, "check", "--max-log", "200000", "-").expect(t, 0, "is ok", "")
 }
 
 func TestStrictCheckFailsOnAWarning(t *testing.T) {
 	for file, want := range map[string]string{
-		misspelled:             "standard input has 2 warnings, and --strict allows none",
-		document("a 1", "b 1"): "standard input has 1 warning, and --strict allows none", // about two policies
+		misspelled: "standard input has 2 warnings, and --strict allows none",
+		"policies: [{name: a, per: address, limit: 20, window: 1m}, {name: pro, tier: pro, limit: 1000, window: 1m}]": "standard input has 1 warning, and --strict allows none",
 	} {
 		got := runPolicyWords(t, nil, file, "check", "--strict", "-")
 		if got.expect(t, 1, "", want); got.stdout != "" || !strings.HasPrefix(got.stderr, "warning: ") {

@@ -16,7 +16,7 @@ import (
 type PolicyCount struct {
 	Name         string
 	Decisions    uint64 // requests that the policy decided
-	Denied       uint64 // requests that the policy denied, even if another scope denied too
+	Denied       uint64 // requests that the policy denied, even if another policy denied too
 	Shadowed     uint64 // requests that the policy evaluated in shadow mode
 	ShadowDenied uint64 // requests that the policy would have denied, in shadow mode
 	Fallbacks    uint64 // requests that were decided without the bucket's owner

@@ -45,7 +45,7 @@ func TestPlanChangeAndGrant(t *testing.T) {
 	for node := range 3 {
 		c := memcluster.New(t, memcluster.Options{Members: 2, Gateways: 1})
 		admin, client := c.Nodes[0], memcluster.KeyOn(0, "acme")
-		admin.MustSend("RL.POLICY.SET anonymous LIMIT 2 WINDOW 1h",
+		admin.MustSend("RL.POLICY.SET anonymous LIMIT 2 WINDOW 1h PRIORITY -1",
 			"RL.POLICY.SET free TIER free BUCKET month LIMIT 10"+monthly, "RL.POLICY.SET pro TIER pro BUCKET month LIMIT 100"+monthly)
 		first, _ := policy.HashKey([]byte("k1"))
 		second, _ := policy.HashKey([]byte("k2"))

@@ -24,7 +24,7 @@ func (q *inquiry) explanation() adminapi.Explanation {
 		e.Rows = append(e.Rows, q.describe(&q.rows[i]))
 	}
 	q.noteMissingRecord(&e)
-	e.Notes = append(e.Notes, q.takeoverNotes()...)
+	e.Notes = append(e.Notes, q.precedenceNotes()...)
 	if note := q.core.MissingNote(); note != "" {
 		e.Notes = append(e.Notes, note)
 	}
@@ -70,16 +70,34 @@ func (q *inquiry) noteMissingRecord(e *adminapi.Explanation) {
 	}
 }
 
-// takeoverNotes names the policies that would apply in place of those of the rows, if the question had more attributes.
-func (q *inquiry) takeoverNotes() (notes []string) {
+// precedenceNotes says which policies apply together, which they replace, and which would replace them if the
+// question had more attributes.
+func (q *inquiry) precedenceNotes() (notes []string) {
 	if q.client() == "" || q.kind == kindRange {
 		return nil
 	}
-	for _, scope := range q.view.Explain(q.identified(nil)) {
-		seen := slices.DeleteFunc(scope.Takeovers, func(t policy.NearMiss) bool { return !q.caller.SeesPolicy(t.Rule) })
-		for _, t := range seen[:min(len(seen), display.MaxTakeovers)] {
-			notes = append(notes, "With "+display.Readable(display.Takeover(t, scope.Rule))+".")
+	var applying []string
+	for _, e := range q.view.Explain(q.identified(nil)) {
+		if e.Rule == nil || !q.caller.SeesPolicy(e.Rule) {
+			continue
 		}
+		applying = append(applying, display.Readable(e.Rule.Name))
+		var replaced []string
+		for _, c := range e.Candidates {
+			if c.Rule != e.Rule && c.Rule.Mode == policy.Enforce && q.caller.SeesPolicy(c.Rule) {
+				replaced = append(replaced, display.Readable(c.Rule.Name))
+			}
+		}
+		if replaced != nil {
+			notes = append(notes, fmt.Sprintf("The policy %s replaces %s.", display.Readable(e.Rule.Name), display.List(replaced, topShown)))
+		}
+		seen := slices.DeleteFunc(e.Takeovers, func(t policy.NearMiss) bool { return !q.caller.SeesPolicy(t.Rule) })
+		for _, t := range seen[:min(len(seen), display.MaxTakeovers)] {
+			notes = append(notes, "With "+display.Readable(display.Takeover(t, e.Rule))+".")
+		}
+	}
+	if len(applying) > 1 {
+		notes = slices.Insert(notes, 0, "These policies apply together: "+display.List(applying, topShown)+".")
 	}
 	return notes
 }

@@ -91,12 +91,16 @@ func (q *inquiry) samplesOf(rule *policy.Rule, values []input.Pair) (samples []*
 	return samples
 }
 
-// alwaysLoses reports whether another policy of rule's scope decides a sample, and every request like it. A
+// alwaysLoses reports whether another policy replaces rule in a sample, and in every request like it. A
 // block does not count: it hides a limit only until it is lifted, so the operator should see both.
 func (q *inquiry) alwaysLoses(rule *policy.Rule, sample *policy.Request, fixed map[string]string) bool {
-	return rule.Mode == policy.Enforce && slices.ContainsFunc(q.view.Resolve(sample, nil), func(pick policy.Pick) bool {
+	picks := q.view.Resolve(sample, nil)
+	if rule.Mode != policy.Enforce || slices.ContainsFunc(picks, func(pick policy.Pick) bool { return pick.Rule == rule }) {
+		return false
+	}
+	return slices.ContainsFunc(picks, func(pick policy.Pick) bool {
 		winner := pick.Rule
-		return winner != nil && winner != rule && winner.Scope == rule.Scope && !winner.Blocks() &&
+		return winner != nil && winner.MayReplace(rule) && !winner.Blocks() &&
 			covers(winner, rule, string(sample.Endpoint), fixed)
 	})
 }
