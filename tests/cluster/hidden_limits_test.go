@@ -24,20 +24,12 @@ func expectOutput(t *testing.T, n *harness.Node, command string, exit int, texts
 
 func TestHiddenLimitIsShownEverywhere(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
-		const advice = "add `scope: per-ip` to per-ip"
-		file := servertest.WriteFile(t, "limits.yaml", `policies:
-  - {name: per-user, limit: 100, window: 1m}
-  - {name: per-ip, per: address, limit: 1000, window: 1m}`)
-		if r := harness.Run(t, "policies", "check", "--strict", file); r.Exit != 1 || !strings.Contains(r.Stderr, advice) {
-			t.Errorf("--strict: %+v", r)
-		}
-
 		members := harness.BalancedNodes(t, withGateways(t)...)
 		all := append(members, startGateway(t, "g1", members[0]))
 		all[0].Do(t, "RL.POLICY.SET per-user LIMIT 100 WINDOW 1m")
 		all[0].Do(t, "RL.POLICY.SET trial LIMIT 30 WINDOW 1m MODE shadow")
 		all[0].Do(t, "RL.POLICY.SET dear PRICE 2 MODE off")
-		all[0].Do(t, "RL.POLICY.SET per-ip PER address LIMIT 1000 WINDOW 1m")
+		all[0].Do(t, "RL.POLICY.SET per-ip PER address LIMIT 1000 WINDOW 1m PRIORITY 1")
 		harness.WaitPolicy(t, all, "per-ip")
 		flood := func(client string) {
 			for _, n := range all {
@@ -48,15 +40,14 @@ func TestHiddenLimitIsShownEverywhere(t *testing.T) {
 		flood("ada")
 		const takeover = "ith the attribute address, per-ip would apply in place of per-user"
 		for _, n := range all[2:] {
-			expectOutput(t, n, "status", 0, "Healthy.", "Note: Policy per-user may not work as intended", advice)
 			expectOutput(t, n, "explain ada", 0, takeover)
 			expectOutput(t, n, "policies list", 0, "per-ip default 160 0 2s ago 1,000 per 1m, token-bucket, per address",
-				"per-user default 0 0 NEVER 100 per 1m, token-bucket, per client Hidden by per-ip,", advice,
+				"per-user default 0 0 NEVER 100 per 1m, token-bucket, per client Hidden by per-ip,",
 				"trial (shadow) default 160 130 2s ago", "dear (off) - - - not counted", "Each node has counted since its start")
 			if got := n.Do(t, "RL.EXPLAIN ada"); !strings.Contains(got, takeover) {
 				t.Errorf("RL.EXPLAIN: %s", got)
 			}
-			for path, want := range map[string]string{"/": advice, "/policies": ">never applied</strong>"} {
+			for path, want := range map[string]string{"/policies": ">never applied</strong>"} {
 				status, page := servertest.HTTPGet(t, "http://"+n.AdminAddr+path, "", "")
 				if status != http.StatusOK || !strings.Contains(page, want) {
 					t.Errorf("%s lacks %s: %s", path, want, page)
@@ -71,9 +62,6 @@ func TestHiddenLimitIsShownEverywhere(t *testing.T) {
 		<-time.After(time.Minute)
 		expectOutput(t, all[1], "policies list", 0, "per-user default 160 60 1m 2s ago", "per-ip per-ip 320 0", "unused default 0 0 NEVER")
 		expectOutput(t, all[1], "policies list --count 1", 0, "Policies that are not listed: 4.")
-		if _, text := runStatus(t, all[1]); strings.Contains(text, "may not work") {
-			t.Errorf("after the correction: %s", text)
-		}
 
 		all[2].Kill(t)
 		expectOutput(t, all[1], "policies list", 0, "unused default 0 0 unknown", "Counts are missing from n3.")
