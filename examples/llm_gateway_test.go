@@ -243,14 +243,14 @@ func (g *llmGateway) expectChange(after string, by usage) {
 func (g *llmGateway) usage() usage {
 	used := map[string]int64{}
 	out := strings.Join(strings.Fields(redis(g.t, g.limiter.Addr(), "RL.EXPLAIN", "ada", "COST", "0")), " ")
-	for _, scope := range []string{"requests", "tokens", "streams"} {
-		_, rest, _ := strings.Cut(out, "scope "+scope+" policy ")
+	for _, name := range []string{"requests", "tokens", "streams"} {
+		_, rest, _ := strings.Cut(out, "scope default policy "+name+" ")
 		_, rest, _ = strings.Cut(rest, " decision ")
 		var allowed, capacity, remaining int64
 		if _, err := fmt.Sscan(rest, &allowed, &capacity, &remaining); err != nil {
-			g.t.Fatalf("no decision for %s in %q", scope, out)
+			g.t.Fatalf("no decision for %s in %q", name, out)
 		}
-		used[scope] = capacity - remaining
+		used[name] = capacity - remaining
 	}
 	return usage{used["requests"], used["tokens"], used["streams"]}
 }

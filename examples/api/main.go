@@ -63,11 +63,11 @@ func setPolicies(ctx context.Context, limiter *client.Client) error {
 	for _, policy := range []client.Policy{
 		{Name: "free", Limit: client.Limit{Units: 60, Window: time.Minute, Burst: 10}},
 		{Name: "gold", Limit: client.Limit{Units: 6000, Window: time.Minute, Burst: 500}, Tier: "gold"},
-		// The login policy has its own scope, so it applies in addition to the tier's policy. It
+		// The login policy replaces the tier's policy for its endpoint. It
 		// denies during an outage, to prevent password guessing. It keeps its counts after a data
 		// loss, because OnLoss "empty" would lock out every user of the failed node for a while.
 		{
-			Name: "logins", Limit: client.PerMinute(5), Endpoint: "POST /login", Scope: "logins",
+			Name: "logins", Limit: client.PerMinute(5), Endpoint: "POST /login",
 			OnError: client.Closed, OnLoss: "keep",
 		},
 	} {

@@ -6,7 +6,6 @@ policies:
     limit: 5
     window: 15m
     algo: sliding-log
-    scope: logins
     per: address
     cost: failures
     on_error: closed

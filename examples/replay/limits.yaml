@@ -1,5 +1,5 @@
 policies:
   - {name: everybody, limit: 60, window: 1m}
-  - {name: logins, scope: logins, endpoint: POST /login, limit: 5, window: 15m}
+  - {name: logins, endpoint: POST /login, limit: 5, window: 15m}
   - {name: probes, exempt: true, endpoint: GET /health}
   - {name: stricter, limit: 10, window: 1m, mode: shadow}
