@@ -58,7 +58,7 @@ func (c *condition) metBy(q *decisionKey) bool {
 // matchesAsSent reports whether the policy, which has decided q, certainly matches q without a record.
 func (r *cachedPolicy) matchesAsSent(q *decisionKey) bool {
 	for name := range strings.SplitSeq(r.per, ",") {
-		if _, found := q.value(name); !found && !q.derives(name) {
+		if _, found := q.value(q.counted(name)); !found && !q.derives(name) {
 			return false
 		}
 	}
@@ -68,7 +68,7 @@ func (r *cachedPolicy) matchesAsSent(q *decisionKey) bool {
 // mayHide reports whether r may have decided q only because a record replaced a value that other needs.
 // Both must match q as sent. That is ruled out if r accepts nothing but the value that was sent.
 func (r *cachedPolicy) mayHide(other *cachedPolicy, q *decisionKey) bool {
-	if r.scope != other.scope || r.name == other.name {
+	if other.appliesBeside(r) || r.name == other.name {
 		return false
 	}
 	return slices.ContainsFunc(other.conditions, func(needed condition) bool {
@@ -77,6 +77,18 @@ func (r *cachedPolicy) mayHide(other *cachedPolicy, q *decisionKey) bool {
 			return c.name == needed.name && slices.Equal(c.values, []string{sent})
 		})
 	})
+}
+
+// counted returns the attribute that a name in PER means for q, as policy.StandIn does.
+func (q *decisionKey) counted(name string) string {
+	_, sent := q.value(name)
+	switch {
+	case !sent && strings.EqualFold(name, "user"):
+		return "client"
+	case !sent && strings.EqualFold(name, "ip"):
+		return address.Attr
+	}
+	return name
 }
 
 // value returns what q has for a name in a policy's PER or conditions.

@@ -15,10 +15,7 @@ func keyOf(t *testing.T, request Request) *decisionKey {
 }
 
 func cached(p Policy) *cachedPolicy {
-	return &cachedPolicy{
-		name: p.Name, scope: p.Scope, bucket: p.Bucket, per: p.Per, fallback: p.OnError,
-		reach: reachOf(&p), conditions: conditionsOf(&p),
-	}
+	return newCachedPolicy(&p)
 }
 
 func TestMatchesAsSent(t *testing.T) {
@@ -44,6 +41,9 @@ func TestMatchesAsSent(t *testing.T) {
 		{Policy{Attrs: []Attr{{"host", "?.*"}, {"address", "::/0"}}}, Request{Address: "::1"}, true},
 		{Policy{Per: "client,plan"}, Request{Address: "::1"}, false},
 		{Policy{Per: "address,plan"}, Request{Address: "::1", Attrs: plan("")}, true},
+		{Policy{Per: "user,ip"}, Request{Address: "::1"}, true},
+		{Policy{Per: "ip"}, Request{}, false},
+		{Policy{Attrs: []Attr{{"ip", "10.0.0.1"}}}, Request{Address: "10.0.0.1"}, false},
 		{Policy{Per: "tier"}, Request{}, false},
 	} {
 		if got := cached(c.policy).matchesAsSent(keyOf(t, c.request)); got != c.want {
@@ -91,10 +91,49 @@ func TestPersonalPolicies(t *testing.T) {
 	}
 }
 
+// Each pair decides the same request in turn. The fallback then applies one of them.
+func TestPoliciesThatApplyTogether(t *testing.T) {
+	five, many := PerMinute(5), PerMinute(500)
+	login := Policy{Limit: five, Endpoint: "POST /login"}
+	closed := Policy{Limit: many, Endpoint: "POST /login", OnError: Closed}
+	for name, c := range map[string]struct {
+		first, second Policy
+		firstStays    bool
+	}{
+		"the same kind":             {Policy{Limit: five}, Policy{Limit: many}, false},
+		"the scope default":         {Policy{Limit: five}, Policy{Limit: many, Per: "client", Scope: "default"}, false},
+		"another Per":               {Policy{Limit: five}, Policy{Limit: many, Per: "-"}, true},
+		"another Cost":              {Policy{Limit: five}, Policy{Limit: many, Cost: "tokens"}, true},
+		"a quota":                   {Policy{Limit: five}, Policy{Limit: Limit{Units: 100}, Months: 1}, true},
+		"a tighter one":             {Policy{Limit: many, Per: "-"}, Policy{Limit: five}, false},
+		"one that is Open":          {Policy{Limit: five, OnError: Open}, Policy{Limit: many, Per: "-"}, false},
+		"a higher priority":         {login, Policy{Limit: many, Per: "-", Priority: 1}, false},
+		"a named scope":             {Policy{Limit: five, Scope: "a"}, Policy{Limit: many, Per: "-", Scope: "a"}, false},
+		"a plan beside an endpoint": {login, Policy{Limit: many, Tier: "pro"}, true},
+		"a client's own limit":      {login, Policy{Limit: many, Client: "ada"}, true},
+		"a plan beside Closed":      {closed, Policy{Limit: five, Tier: "pro"}, true},
+		"a plan for the endpoint":   {closed, Policy{Limit: many, Tier: "pro", Endpoint: "POST /login"}, false},
+		"a plan's quota":            {Policy{Limit: five}, Policy{Limit: Limit{Units: 100}, Months: 1, Tier: "pro"}, false},
+	} {
+		c.first.Name, c.second.Name = "first", "second"
+		r, q := newPolicyCache(), keyOf(t, Request{Client: "ada", Endpoint: "POST /login"})
+		r.record(q, cached(c.first), 0)
+		r.record(q, cached(c.second), 1)
+		if got := r.lookup(q, 2).name; (got == "first") != c.firstStays {
+			t.Errorf("%s: the fallback applies the %s", name, got)
+		}
+	}
+}
+
 func TestSharedLocalBucket(t *testing.T) {
 	q := keyOf(t, Request{Client: "ada"})
 	if cached(Policy{Name: "a"}).bucketKey(q) != cached(Policy{Name: "b", Bucket: "a"}).bucketKey(q) {
 		t.Error("a policy does not join the bucket that it names")
+	}
+	byIP := cached(Policy{Name: "a", Per: "ip"})
+	ada, bob := Request{Client: "ada", Address: "2001:db8::1"}, Request{Client: "bob", Address: "2001:db8::2"}
+	if byIP.bucketKey(keyOf(t, ada)) != byIP.bucketKey(keyOf(t, bob)) {
+		t.Error("PER ip does not count by the address")
 	}
 }
 

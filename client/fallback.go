@@ -210,7 +210,10 @@ type cachedPolicy struct {
 	reach      reach
 	conditions []condition // those that a record can make a request meet
 	readsHost  bool
-	scope      string
+	scope      string // empty for the default scope
+	priority   int64
+	kind       string // limits of the default scope replace each other only within a kind
+	endpoint   bool   // the policy has one
 	bucket     string // empty for the policy's name
 	per        string
 	fair       string
@@ -238,6 +241,7 @@ func (r *cachedPolicy) bucketKey(q *decisionKey) decisionKey {
 	}
 	packed := appendPacked(nil, cmp.Or(r.bucket, r.name))
 	for name := range strings.SplitSeq(r.per, ",") {
+		name = q.counted(name)
 		value, found := q.value(name)
 		switch {
 		case !found:

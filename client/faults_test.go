@@ -154,10 +154,10 @@ func TestPolicyFallback(t *testing.T) {
 	c := newClient(t, client.Options{Addrs: []string{s.addr}, Timeout: time.Second, Fallback: client.Open, FleetSize: 10})
 	for _, policy := range []client.Policy{
 		{Name: "all", Limit: client.PerHour(100)},
-		{Name: "local", Limit: client.PerHour(100), Endpoint: "GET /local", Per: "endpoint", OnError: client.Local},
+		{Name: "local", Limit: client.PerHour(100), Endpoint: "GET /local", Per: "endpoint", OnError: client.Local, Priority: 1},
 		{Name: "closed", Limit: client.PerHour(100), Endpoint: "GET /closed", OnError: client.Closed},
 		{Name: "error", Limit: client.PerHour(100), Endpoint: "GET /error", OnError: client.Fail},
-		{Name: "alice", Limit: client.PerHour(50), Client: "alice", Endpoint: "GET /local", OnError: client.Closed},
+		{Name: "alice", Limit: client.PerHour(50), Client: "alice", Endpoint: "GET /local", OnError: client.Closed, Priority: 1},
 	} {
 		if _, err := c.SetPolicy(t.Context(), policy); err != nil {
 			t.Fatal(err)

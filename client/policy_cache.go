@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -35,7 +36,7 @@ type policyMatch struct {
 //
 // If several policies match a request, the server names the one closest to its limit. Without this
 // precedence, a lenient policy could replace a login policy in the cache and permit password
-// guessing during an outage. A policy that a record may hide resists for as long.
+// guessing during an outage. A stricter limit, and a policy that a record may hide, resist for as long.
 const closedPrecedence = time.Hour
 
 func newPolicyCache() policyCache {
@@ -60,21 +61,14 @@ func (r *policyCache) lookup(q *decisionKey, now time.Duration) *cachedPolicy {
 		}
 	}
 	keyless := q.withoutAPIKey()
-	var general *cachedPolicy
-	for reach := q.narrowestReach(); reach >= everybody && general == nil; reach-- {
+	found := r.findPersonal(q, now)
+	for reach := q.narrowestReach(); reach >= everybody; reach-- {
 		within := keyless.within(reach)
-		general = findMatch(r.matches, &within, now)
+		if wider := findMatch(r.matches, &within, now); found == nil || wider != nil && wider.resists(found) {
+			found = wider
+		}
 	}
-	personal := r.findPersonal(q, now)
-	switch {
-	case personal == nil && general == nil:
-		return &cachedPolicy{}
-	case personal == nil:
-		return general
-	case general != nil && general.fallback == Closed && general.scope != personal.scope:
-		return general // a customer's plan must not hide a login policy; see closedPrecedence
-	}
-	return personal
+	return cmp.Or(found, &cachedPolicy{})
 }
 
 // findPersonal returns the policy that a record may have chosen for q, or nil. A key that has no entry
@@ -176,14 +170,16 @@ func (r *policyCache) recordGeneral(q *decisionKey, policy *cachedPolicy, now ti
 	return true
 }
 
-// recordUnder stores policy under key. If another policy with the Closed fallback was stored there
-// recently (closedPrecedence), only a policy that is also Closed replaces it.
+// recordUnder stores policy under key. A policy that was stored there recently (closedPrecedence) stays if only
+// it has the Closed fallback, or if it applies beside the new one and is stricter.
 func recordUnder(matches *lossyCache[policyMatch], key *decisionKey, policy *cachedPolicy, now time.Duration) {
 	if last := matches.get(key); last != nil && !last.policy.expired(now) {
 		age := now - last.at
 		cached := last.policy == policy && age < closedPrecedence/2
-		closed := last.policy.name != policy.name && last.policy.fallback == Closed && policy.fallback != Closed && age < closedPrecedence
-		if cached || closed {
+		closed := last.policy.fallback == Closed && policy.fallback != Closed
+		stricter := last.policy.appliesBeside(policy) && last.policy.outageUnits() < policy.outageUnits()
+		recentOther := last.policy.name != policy.name && age < closedPrecedence
+		if cached || recentOther && (closed || stricter) {
 			return
 		}
 	}
@@ -213,17 +209,28 @@ func (c *Client) fetchPolicy(ctx context.Context, id policyVersion) (*cachedPoli
 	if !found {
 		return nil, fmt.Errorf("policy %q does not exist", name)
 	}
+	if c.options.Fallback == Open { // so that it does not count as stricter than a policy with Local
+		policy.OnError = cmp.Or(policy.OnError, Open)
+	}
+	cached := newCachedPolicy(&policy)
+	if !policy.Expires.IsZero() {
+		cached.expires = max(1, c.now()+policy.Expires.Sub(background.Now()))
+	}
+	c.policyCache.policies.put(&decisionKey{subject: name}, cached)
+	return cached, nil
+}
+
+// newCachedPolicy leaves the time of expiry to its caller.
+func newCachedPolicy(policy *Policy) *cachedPolicy {
 	cached := &cachedPolicy{
-		name: name, version: policy.Version, limit: policy.Limit,
-		exempt: policy.Exempt, reach: reachOf(&policy), fallback: policy.OnError, cost: policy.Cost,
-		conditions: conditionsOf(&policy), readsHost: readsHost(&policy), scope: policy.Scope, bucket: policy.Bucket,
+		name: policy.Name, version: policy.Version, limit: policy.Limit,
+		exempt: policy.Exempt, reach: reachOf(policy), fallback: policy.OnError, cost: policy.Cost,
+		conditions: conditionsOf(policy), readsHost: readsHost(policy), bucket: policy.Bucket,
+		priority: policy.Priority, endpoint: policy.Endpoint != "" || policy.Endpoints != nil,
 		per: policy.Per, fair: policy.Fair, prefix4: int(policy.Prefix4), prefix6: int(policy.Prefix6),
 	}
 	if policy.Exempt {
 		cached.fallback = Open // like the server, which needs no bucket to allow the request
-	}
-	if !policy.Expires.IsZero() {
-		cached.expires = max(1, c.now()+policy.Expires.Sub(background.Now()))
 	}
 	if policy.Overage == UnlimitedOverage {
 		cached.limit.Units, cached.limit.Burst = maxUnits, 0
@@ -233,6 +240,9 @@ func (c *Client) fetchPolicy(ctx context.Context, id policyVersion) (*cachedPoli
 	if policy.Months > 0 {
 		cached.limit.Window = time.Duration(policy.Months) * nominalMonth
 	}
-	c.policyCache.policies.put(&decisionKey{subject: name}, cached)
-	return cached, nil
+	if policy.Scope != "default" {
+		cached.scope = policy.Scope
+	}
+	cached.kind = cached.kindOfLimit()
+	return cached
 }

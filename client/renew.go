@@ -77,13 +77,13 @@ func (t *target) shortestLease(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	scopes, err := reply.ToArray()
+	entries, err := reply.ToArray()
 	if err != nil {
 		return 0, err
 	}
 	lease := reservation.IDLease
-	for _, scope := range scopes {
-		policy, err := c.decidingPolicy(ctx, scope)
+	for _, entry := range entries {
+		policy, err := c.decidingPolicy(ctx, entry)
 		if err != nil {
 			return 0, err
 		}
@@ -92,16 +92,16 @@ func (t *target) shortestLease(ctx context.Context) (time.Duration, error) {
 	return lease, nil
 }
 
-// decidingPolicy returns the policy of one scope in the reply of RL.EXPLAIN. It returns an empty
-// policy if the scope has none.
-func (c *Client) decidingPolicy(ctx context.Context, scope rueidis.RedisMessage) (*cachedPolicy, error) {
-	name, err := field(scope, "policy").ToString()
+// decidingPolicy returns the policy of one entry in the reply of RL.EXPLAIN. It returns an empty
+// policy if the entry has none.
+func (c *Client) decidingPolicy(ctx context.Context, entry rueidis.RedisMessage) (*cachedPolicy, error) {
+	name, err := field(entry, "policy").ToString()
 	if rueidis.IsRedisNil(err) {
 		return &cachedPolicy{}, nil
 	}
 	// Parse errors are ignored, because they only cause the policy to be fetched again.
 	id := policyVersion{name: name}
-	candidates, _ := field(scope, "candidates").ToArray()
+	candidates, _ := field(entry, "candidates").ToArray()
 	for _, candidate := range candidates {
 		if other, _ := field(candidate, "policy").ToString(); other == name {
 			id.version, _ = field(candidate, "version").ToInt64()
