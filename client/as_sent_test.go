@@ -45,6 +45,8 @@ func TestMatchesAsSent(t *testing.T) {
 		{Policy{Per: "ip"}, Request{}, false},
 		{Policy{Attrs: []Attr{{"ip", "10.0.0.1"}}}, Request{Address: "10.0.0.1"}, false},
 		{Policy{Per: "tier"}, Request{}, false},
+		{Policy{Per: "user,ip"}, Request{Address: "::1"}, true},
+		{Policy{Per: "ip"}, Request{}, false},
 	} {
 		if got := cached(c.policy).matchesAsSent(keyOf(t, c.request)); got != c.want {
 			t.Errorf("%.300v for %+v: %t", c.policy, c.request, got)

@@ -32,7 +32,8 @@ func (q *Request) networkOf(name string, value []byte) netip.Prefix {
 		value = value[:zone]
 	}
 	network, _ := address.ParseRangeBytes(value)
-	if network.Bits() == address.KeyBits && network.Contains(q.Address) && (name == address.Attr || name == attrClient) {
+	isVisitors := network.Bits() == address.KeyBits && network.Contains(q.Address)
+	if isVisitors && (name == address.Attr || name == attrClient || isIP(name)) {
 		return netip.PrefixFrom(q.Address, ipv6Bits)
 	}
 	return network
@@ -96,7 +97,11 @@ func (r *Rule) perValue(buf []byte, req *Request, name string) []byte {
 		}
 		if part := r.targetPart(name); part != nil {
 			value = r.targetKey(req, part)
+		} else if isUser(name) {
+			name, value = attrClient, req.Client
 		}
+	} else if name == attrTier {
+		value = r.spelledTier(value)
 	}
 	if !r.Groups() {
 		return value

@@ -3,6 +3,7 @@ package policy
 import (
 	"iter"
 	"slices"
+	"strings"
 )
 
 // maxClientRules is the most policies that ClientRules examines beyond those that match.
@@ -104,7 +105,7 @@ func (c *combination) complete(req *Request) *Request {
 		switch {
 		case x.field == attrTier:
 			completed.Tier = []byte(x.text)
-		case x.endpoint != nil && x.endpoint.exact() && x.endpoint.method != "":
+		case x.endpoint != nil && !strings.Contains(x.text, "*") && x.endpoint.method != "": // a check may send a route
 			completed.Endpoint = []byte(x.text)
 		case x.isAttr() && x.form != globForm && (x.form == textForm || !x.matches(&lookup{Request: req})):
 			// Of two attributes with the same name, the first one counts.

@@ -37,6 +37,12 @@ func Compile(p Policy, bounds limit.Bounds) (*Rule, error) {
 		// COST 5 without a limit was meant as a price, so that error helps more.
 		return nil, cmp.Or(checkCost(p.Cost), invalidf("LIMIT", "and WINDOW must be given and greater than 0"))
 	}
+	for _, text := range p.EndpointValues() {
+		if rest := withWildcards(text); routeParameter.MatchString(rest) {
+			return nil, aboutValue(invalidf("ENDPOINT", "cannot have a parameter in this form; write %s for %s",
+				quote(suggestedPath(rest)), quote(text)), text)
+		}
+	}
 	r, err := Recompile(p, bounds)
 	if err != nil {
 		return nil, err
@@ -51,7 +57,7 @@ func Compile(p Policy, bounds limit.Bounds) (*Rule, error) {
 
 // Recompile is like Compile for a policy that is already stored. It accepts policies that earlier
 // releases accepted, because all nodes must load the same set. Such a policy may name the method
-// HEAD, and then matches no request.
+// HEAD, and then matches no request, or have a parameter such as {name}.json, which is compared literally.
 func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 	if err := checkText("name", p.Name, 1, MaxName); err != nil {
 		return nil, err

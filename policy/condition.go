@@ -16,7 +16,7 @@ import (
 type form uint8
 
 const (
-	textForm      form = iota // byte by byte
+	textForm      form = iota // byte by byte, but a tier in any case
 	rangeForm                 // by bits; an IP address is the range of only itself
 	globForm                  // with * and ?
 	endpointForm              // by method and path segments
@@ -90,7 +90,15 @@ func (x *condition) compare(y *condition) int {
 	if x.form == rangeForm {
 		return cmp.Or(x.network.Compare(y.network), cmp.Compare(x.ranges.Checksum(), y.ranges.Checksum()))
 	}
-	return strings.Compare(x.text, y.text)
+	return strings.Compare(x.key(), y.key())
+}
+
+// key returns the text, or for a tier what all its spellings share.
+func (x *condition) key() string {
+	if x.field == attrTier {
+		return strings.ToLower(x.text)
+	}
+	return x.text
 }
 
 // matches reports whether the request of p meets the condition.
@@ -107,7 +115,10 @@ func (x *condition) matches(p *lookup) bool {
 		return has && globMatches(x.text, value)
 	default:
 		value, _ := p.attr(x.field)
-		return string(value) == x.text
+		if string(value) == x.text {
+			return true
+		}
+		return x.field == attrTier && strings.EqualFold(string(value), x.text)
 	}
 }
 

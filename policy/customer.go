@@ -3,14 +3,18 @@ package policy
 import "github.com/rlserver/rlserver/internal/base/wire"
 
 // OfCustomer reports whether a policy's bucket belongs to a client that has a record, because its PER includes
-// client or api_key. A client whose record a recent change has deleted still counts while an undo can bring its counts back.
+// client, user or api_key. A client whose record a recent change has deleted still counts while an undo can bring
+// its counts back.
 func (v *View) OfCustomer(bucket []byte) bool {
 	if v.records.Len() == 0 && v.detours == nil {
 		return false
 	}
 	client := perValueOf(bucket, attrClient)
 	if client == nil {
-		return v.records.Holder(string(perValueOf(bucket, PerAPIKey))) != ""
+		if v.records.Holder(string(perValueOf(bucket, PerAPIKey))) != "" {
+			return true
+		}
+		client = perValueOf(bucket, "user")
 	}
 	if len(client) == 0 || len(client) > MaxValue { // no record has such a name, and visitors choose long ones
 		return false

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -10,7 +11,7 @@ import (
 // pattern is a parsed ENDPOINT option, such as `POST /api/*`.
 type pattern struct {
 	method   string   // HTTP method; empty matches any method
-	path     string   // the path as written, including wildcards
+	path     string   // the path as written, but with wildcards for the parameters of a route
 	segments []string // the path split at slashes; nil if it has no wildcard
 	literals int      // number of segments before the first wildcard
 
@@ -23,6 +24,29 @@ const (
 	oneSegment  = "*"
 	anySegments = "**"
 )
+
+// The segments that routers write for ** and for *, such as {path...} and :id. None has a * or becomes a partial
+// segment, so a stored policy keeps its feature level. routeParameter finds their other forms too.
+var (
+	restParameter    = regexp.MustCompile(`/(\{\w+(\.\.\.|:path|:\.\+)\}|<path:\w+>|\[\.\.\.\w+\])$`)
+	segmentParameter = regexp.MustCompile(`^(:[\w-]+|\{[\w-]+(:[^*?{}]+)?\}|<[\w:-]+>|\[[A-Za-z_]\w*\])$`)
+	routeParameter   = regexp.MustCompile(`/(:\w|\*\w+$|\[+\.\.\.)|[^$][{<][\w*]`)
+)
+
+// withWildcards replaces the segments of a path that are a route's parameters. The result still matches the route's
+// own text, which an application may send as its endpoint.
+func withWildcards(path string) string {
+	if !strings.ContainsAny(path, ":{<[") {
+		return path
+	}
+	segments := strings.Split(restParameter.ReplaceAllString(path, "/"+anySegments), "/")
+	for i, segment := range segments {
+		if segmentParameter.MatchString(segment) {
+			segments[i] = oneSegment
+		}
+	}
+	return strings.Join(segments, "/")
+}
 
 func (p *pattern) exact() bool { return p.segments == nil }
 
@@ -48,6 +72,7 @@ func parsePattern(text string) (*pattern, error) {
 	if !strings.HasPrefix(p.path, "/") || strings.ContainsFunc(p.path, unicode.IsSpace) || strings.ContainsAny(p.path, "?#") {
 		return nil, invalidf(word, "must have a path that begins with / and has no spaces, ? or #; got %s", quote(text))
 	}
+	p.path = withWildcards(p.path)
 	segments := strings.Split(p.path[1:], "/")
 	if len(segments) > maxSegments {
 		return nil, invalidf(word, "must have at most %d segments, got %d", maxSegments, len(segments))

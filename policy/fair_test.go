@@ -68,7 +68,7 @@ func TestShares(t *testing.T) {
 	}{
 		{"PER - FAIR client", request("client=ada"), []string{"ada"}},
 		{"PER org FAIR client,user", request("client=ada", "org=acme", "user=u"), []string{"acme", "ada", "u"}},
-		{"FAIR user", request("client=ada"), []string{"ada", ""}},
+		{"FAIR team", request("client=ada"), []string{"ada", ""}},
 		{"PER - FAIR client PREFIX4 24", request("client=192.0.2.7"), []string{"192.0.2.0/24"}},
 		{"PER - FAIR user", request("client=ada", "user="+long), []string{long}},
 		{"PER - FAIR api_key", &Request{KeyHash: &KeyHash{}}, []string{"sha256:" + strings.Repeat("0", 64)}},
@@ -91,7 +91,7 @@ func TestShares(t *testing.T) {
 }
 
 func TestFairWarnings(t *testing.T) {
-	for name, want := range map[string]string{"cleint": "did you mean client?", "ip": "is named address", "path.1": "needs an ENDPOINT", "user": "", "apikey": "did you mean api_key?"} {
+	for name, want := range map[string]string{"cleint": "did you mean client?", "addr": "is named address", "path.1": "needs an ENDPOINT", "user": "", "apikey": "did you mean api_key?"} {
 		found := mustRead(t, fairCeiling+"FAIR "+name).typos
 		if (len(found) == 0) != (want == "") || want != "" && !strings.Contains(found[0].String(), want) {
 			t.Errorf("FAIR %s: got %v, want %q", name, found, want)

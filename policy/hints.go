@@ -107,9 +107,9 @@ func nameHint(name string) string {
 	plain := input.WithoutSeparators(name)
 	kind, _, _ := strings.Cut(plain, ".")
 	switch {
-	case name == address.Attr, parameterOf(name) != "":
+	case name == address.Attr, isIP(name), parameterOf(name) != "":
 		return ""
-	case isOneOf(plain, "address", "addr", "ip", "ipaddr", "ipaddress", "ip.src", "clientip", "clientaddress", "sourceip", "srcip",
+	case isOneOf(plain, "address", "addr", "ipaddr", "ipaddress", "ip.src", "clientip", "clientaddress", "sourceip", "srcip",
 		"remoteip", "remoteaddr", "remoteaddress", "binaryremoteaddr", "realip", "xrealip", "xforwardedfor"),
 		input.Nearest(name, address.Attr) != "":
 		return "the visitor's IP address is named address"

@@ -132,7 +132,11 @@ func (v *View) Personalize(bucket *Ask, rule *Rule, req *Request) (granted int64
 
 // hasOwnBucket reports whether r gives the client of req a bucket that it shares with no other.
 func (r *Rule) hasOwnBucket(req *Request) bool {
-	return r.CountsBy(attrClient) && (!r.Groups() || bytes.Equal(r.Home(nil, req), req.Client))
+	if r.CountsBy(attrClient) {
+		return !r.Groups() || bytes.Equal(r.Home(nil, req), req.Client)
+	}
+	i := slices.IndexFunc(r.Per, isUser)
+	return i >= 0 && bytes.Equal(r.perValue(nil, req, r.Per[i]), req.Client)
 }
 
 // takesAnchors reports whether a client's anchor replaces that of r.

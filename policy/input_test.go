@@ -29,7 +29,7 @@ func TestTypoWarnings(t *testing.T) {
 	for fields, want := range map[string]string{
 		"endpoint: ANY /login":                 `use "/login" for all methods`,
 		"endpoint: PSOT /login":                `did you mean "POST /login"?`,
-		"endpoint: '/users/:id'":               `did you mean "/users/*"?`,
+		"endpoint: '/users/{$}'":               `did you mean "/users/"?`,
 		"endpoint: '/a//{b}/{c...}'":           `did you mean "/a/*/**"?`,
 		"per: none":                            "use PER -",
 		"per: [client, endpoints]":             "did you mean endpoint?",

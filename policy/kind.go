@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -20,6 +21,9 @@ func (r *Rule) stacks() bool { return r.Scope == "" && r.takesScope() }
 func (r *Rule) kindOfLimit() string {
 	var per []string
 	for _, name := range r.perNames() {
+		if isIP(name) { // but a user may be one of a client's many, so user is not of one kind with client
+			name = address.Attr
+		}
 		per = append(per, cmp.Or(builtinName(name), name))
 	}
 	slices.Sort(per)
@@ -107,7 +111,7 @@ func (x *condition) within(y *condition) bool {
 	case y.endpoint != nil:
 		return x.endpoint.within(y.endpoint)
 	}
-	return x.text == y.text
+	return x.key() == y.key()
 }
 
 // within reports whether o matches every endpoint that p matches. A pattern matches its own text.

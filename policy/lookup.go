@@ -35,7 +35,7 @@ func (p *lookup) init(v *View, req *Request) {
 		p.client = maphash.Bytes(v.seed, req.Client)
 	}
 	if v.uses.tier && len(req.Tier) > 0 {
-		p.tier = maphash.Bytes(v.seed, req.Tier)
+		p.tier = hashTier(v.seed, req.Tier)
 	}
 }
 

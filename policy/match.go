@@ -1,6 +1,10 @@
 package policy
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/base/address"
+)
 
 // Names of the built-in request attributes, as used in PER.
 const (
@@ -28,8 +32,27 @@ func (q *Request) attr(name string) (value []byte, has bool) {
 	if builtin := builtinName(name); builtin != "" {
 		return q.attr(builtin)
 	}
+	if isIP(name) {
+		return q.attr(address.Attr)
+	}
 	return nil, false
 }
+
+// StandIn returns the attribute that name means in a request without an attribute of that name: client for user,
+// address for ip, and otherwise "". A bucket's key has the value under name either way, and so keeps its slot.
+// The client stands in only in PER and FAIR, because ATTR user * selects those who have logged in.
+func StandIn(name string) string {
+	switch {
+	case isUser(name):
+		return attrClient
+	case isIP(name):
+		return address.Attr
+	}
+	return ""
+}
+
+func isUser(name string) bool { return strings.EqualFold(name, "user") }
+func isIP(name string) bool   { return strings.EqualFold(name, "ip") }
 
 // builtinName returns the built-in attribute name that equals name ignoring case, or "".
 func builtinName(name string) string {
@@ -52,14 +75,14 @@ func (r *Rule) Lacks(req *Request) string {
 	return ""
 }
 
-// derives reports whether the API key or the target stands in for a PER attribute that the request lacks.
+// derives reports whether the client, the API key or the target stands in for a PER attribute that the request lacks.
 func (r *Rule) derives(req *Request, name string) bool {
 	if r.perTarget != nil {
 		if _, has, _ := r.targetValue(req, name); has {
 			return true
 		}
 	}
-	return req.hasKeyFor(name)
+	return req.hasKeyFor(name) || isUser(name)
 }
 
 // isGlob reports whether an attribute's pattern has a wildcard.

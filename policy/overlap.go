@@ -33,7 +33,7 @@ func (x *condition) overlaps(y *condition) bool {
 	case x.form == rangeForm:
 		return x.network.Overlaps(y.network)
 	}
-	return x.text == y.text
+	return x.key() == y.key()
 }
 
 // overlaps reports whether an endpoint can match both patterns.

@@ -134,12 +134,12 @@ func TestPriceWarnings(t *testing.T) {
 	expectWarnings(t, policies(t, "tokens COST tokens", quota+" MODE off"), map[string][]string{"p PRICE 5": {uncounted}})
 	counted := policies(t, quota, "limit ENDPOINT /a", "embed PRICE 5 ENDPOINT /embed", "ban LIMIT 0 CLIENT x SCOPE blocks")
 	expectWarnings(t, counted, map[string][]string{
-		"p PRICE 5":                 nil,
-		"p PRICE 5 ENDPOINT /a":     nil,
-		"p PRICE 0 CLIENT x":        nil,
-		"p PRICE 6 ENDPOINT /embed": {"the price embed matches the same requests and takes precedence"},
-		"p PRICE 6 ENDPOINT /a/:id": {"compared literally"},
-		"quota PRICE 5":             {uncounted},
+		"p PRICE 5":                    nil,
+		"p PRICE 5 ENDPOINT /a":        nil,
+		"p PRICE 0 CLIENT x":           nil,
+		"p PRICE 6 ENDPOINT /embed":    {"the price embed matches the same requests and takes precedence"},
+		"p PRICE 6 ENDPOINT /a/[0-9]+": {"compared literally"},
+		"quota PRICE 5":                {uncounted},
 	})
 	price := mustRead(t, "p PRICE 5")
 	if got := texts(Conflicts([]*Rule{price})); !slices.EqualFunc(got, []string{uncounted}, strings.Contains) {

@@ -300,7 +300,6 @@ func TestTierWarnings(t *testing.T) {
 		changes = append(changes, RecordChange{Tier: &tier}, RecordChange{})
 	}
 	want := []string{
-		`no policy has the tier "Pro"; did you mean "pro"?`,
 		`no policy has the tier "entreprise"; did you mean "enterprise"?`,
 		`no policy has the tier "Free", so only policies without TIER apply`,
 		`no policy has the tier "internal", so only policies without TIER apply`,

@@ -84,7 +84,7 @@ func (c *combination) place(seed maphash.Seed, endpoint *pattern) place {
 		default:
 			at.attrs += x.field + ","
 		}
-		hashed = append(hashed, x.text)
+		hashed = append(hashed, x.key())
 	}
 	c.chooseSearched(&at, endpoint)
 	at.key = at.salt(seed)

@@ -197,7 +197,7 @@ func TestQuerySelectsNoLowerPrice(t *testing.T) {
 func TestForeignSpellings(t *testing.T) {
 	const limited, hint = " LIMIT 9 WINDOW 1s", "hint: "
 	for text, want := range map[string]string{
-		"PER ip" + limited:                                   hint + "is named address",
+		"PER addr" + limited:                                 hint + "is named address",
 		"ATTR Remote-Addr 10.0.0.1" + limited:                hint + "is named address",
 		"ATTR method GET" + limited:                          hint + `in ENDPOINT, such as "GET /**"`,
 		"PER uri" + limited:                                  hint + "PER endpoint counts",

@@ -2,10 +2,39 @@ package policy
 
 import (
 	"fmt"
+	"hash/maphash"
 	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/rlserver/rlserver/internal/base/input"
 )
+
+// hashTier hashes a request's tier in lower case. Tiers match in any case, because records and policies often come
+// from different hands.
+func hashTier(seed maphash.Seed, tier []byte) uint64 {
+	if !slices.ContainsFunc(tier, func(c byte) bool { return c >= 'A' && c <= 'Z' || c >= utf8.RuneSelf }) {
+		return maphash.Bytes(seed, tier)
+	}
+	lower := make([]byte, 0, 64)
+	for _, c := range string(tier) {
+		lower = utf8.AppendRune(lower, unicode.ToLower(c))
+	}
+	return maphash.Bytes(seed, lower)
+}
+
+// spelledTier returns a tier as the rule's TIER spells it, so that PER tier has one bucket for all spellings.
+func (r *Rule) spelledTier(tier []byte) []byte {
+	list := r.list(attrTier)
+	if slices.ContainsFunc(list, func(x condition) bool { return x.text == string(tier) }) {
+		return tier
+	}
+	if i := slices.IndexFunc(list, func(x condition) bool { return strings.EqualFold(x.text, string(tier)) }); i >= 0 {
+		return []byte(list[i].text)
+	}
+	return tier
+}
 
 // TierWarnings compares at most maxUnknownTiers tiers of records with maxKnownTiers of policies.
 const (
@@ -22,7 +51,7 @@ func (v *View) TierWarnings(changes []RecordChange) (warnings []string) {
 	var unknown, known []string
 	for i := 0; i < len(changes) && len(unknown) < maxUnknownTiers; i++ {
 		if tier := changes[i].Tier; tier != nil && *tier != "" && !slices.Contains(unknown, *tier) {
-			if _, named := countsIn(v.tiers).Get(*tier); !named {
+			if _, named := countsIn(v.tiers).Get(strings.ToLower(*tier)); !named {
 				unknown = append(unknown, *tier)
 			}
 		}
@@ -44,6 +73,6 @@ func (v *View) TierWarnings(changes []RecordChange) (warnings []string) {
 // countTiers updates v.tiers after r was added (sign 1) or removed (sign -1).
 func (v *View) countTiers(r *Rule, sign int) {
 	for _, tier := range r.TierValues() {
-		addCount(v.tiers, tier, sign)
+		addCount(v.tiers, strings.ToLower(tier), sign)
 	}
 }

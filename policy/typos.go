@@ -217,28 +217,31 @@ func (p *pattern) methodTypo() string {
 }
 
 func (p *pattern) pathTypo() string {
-	path := strings.ReplaceAll(strings.ReplaceAll(p.path, "[^/]", "[]"), `\.`, ".")
+	if suggestion := suggestedPath(p.path); suggestion != p.path {
+		return "has a path that is compared literally, except for * and **; did you mean " + quote(suggestion) + "?"
+	}
+	return textTypo(p.path)
+}
+
+// restOfPath finds a last segment that stands for any segments, such as .*, *path, :path* or {*path}.
+var restOfPath = regexp.MustCompile(`/(\.\*|\*\w+|:\w+[*+]|[{[][^/]*(\.\*|\*\w|\*\*|\.\.\.)[^/]*)$`)
+
+// suggestedPath returns a path with wildcards in place of regular expressions and the parameters of a route.
+func suggestedPath(path string) string {
+	path = strings.ReplaceAll(strings.ReplaceAll(path, "[^/]", "[]"), `\.`, ".")
+	path = restOfPath.ReplaceAllString(strings.TrimSuffix(path, "{$}"), "/"+anySegments)
 	segments := strings.Split(path, "/")
 	for i, segment := range segments {
 		switch {
-		case segment == ".*" && i == len(segments)-1:
-			segments[i] = anySegments
-		case strings.HasPrefix(segment, "{") && strings.HasSuffix(segment, "...}"):
-			segments[i] = anySegments
-		// Suggest * for a segment that looks like a route parameter (:id, {id}) or a regular expression.
 		case strings.IndexAny(segment, `:{<[(\`) == 0 || segment == ".*":
 			segments[i] = oneSegment
-		case strings.ContainsAny(segment, `\[{|`): // as in v\d+, v[12], v{version} and v(1|2)
-			segments[i] = segment[:strings.IndexAny(segment, `\[{|(`)] + oneSegment
+		case strings.ContainsAny(segment, `\[{<|`): // as in v\d+, v[12], v{version} and v(1|2)
+			segments[i] = segment[:strings.IndexAny(segment, `\[{<|(`)] + oneSegment
 		case strings.HasSuffix(segment, ".+"):
 			segments[i] = strings.TrimSuffix(segment, ".+") + oneSegment
 		}
 	}
-	suggestion := strings.TrimRight(strings.ReplaceAll(strings.Join(segments, "/"), "//", "/"), "$,;")
-	if suggestion != p.path {
-		return "has a path that is compared literally, except for * and **; did you mean " + quote(suggestion) + "?"
-	}
-	return textTypo(p.path)
+	return strings.TrimRight(strings.ReplaceAll(strings.Join(segments, "/"), "//", "/"), "$,;")
 }
 
 func isOneOf(word string, words ...string) bool {

@@ -144,8 +144,8 @@ func TestImportWarnsOfMisspelledTiers(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.view = h.view.Set(rule)
-	h.run(t, "client,tier\na,Pro\nb,Pro\n", "import", "--dry-run", "-").has(t, 0, "2 to add",
-		`warning: standard input: no policy has the tier "Pro"; did you mean "pro"?`)
+	h.run(t, "client,tier\na,por\nb,por\n", "import", "--dry-run", "-").has(t, 0, "2 to add",
+		`warning: standard input: no policy has the tier "por"; did you mean "pro"?`)
 }
 
 func TestImportAndExport(t *testing.T) {

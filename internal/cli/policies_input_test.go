@@ -34,7 +34,7 @@ func TestStrictCheckFailsOnAWarning(t *testing.T) {
 }
 
 func TestStrictCheckAcceptsHints(t *testing.T) {
-	for field, code := range map[string]int{"per: ip": 0, "attr: {method: GET}": 0, "endpoint: /api/.*": 1, `endpoint: /api/v\d+/media`: 1} {
+	for field, code := range map[string]int{"per: addr": 0, "attr: {method: GET}": 0, "endpoint: /api/.*": 1, `endpoint: /api/v\d+/media`: 1} {
 		file := "policies:\n- name: a\n  limit: 1\n  window: 1s\n  " + field
 		runPolicyWords(t, nil, file, "check", "--strict", "-").expect(t, code, []string{"is ok", ""}[code], "warning: standard input: policy a (line 5)")
 	}

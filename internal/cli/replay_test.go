@@ -178,7 +178,7 @@ func TestReplayShowsWhoTakesACeiling(t *testing.T) {
 	for fair, want := range map[string]string{
 		"":               "denied clients 31 ",
 		", fair: client": "denied clients 1 (2.0%)",
-		", fair: user":   `no request has its FAIR "user"`,
+		", fair: team":   `no request has its FAIR "team"`,
 	} {
 		limits := servertest.WriteFile(t, "limits.yaml", "policies: [{name: backend, per: [], limit: 600, window: 1m"+fair+"}]")
 		stdout, stderr, code := replayWith(t, "- --policies "+limits, log.String())

@@ -112,7 +112,7 @@ func TestRemediesEraseOnlyTheCause(t *testing.T) {
 
 func TestResetFindsHashedBuckets(t *testing.T) {
 	o := newOperator(t, "api TIER api LIMIT 1 WINDOW 100d", "keys SCOPE keys PER x-api-key LIMIT 1 WINDOW 100d",
-		"teams SCOPE teams PER team LIMIT 1 WINDOW 100d", "pair SCOPE pair PER client,user LIMIT 1 WINDOW 100d")
+		"teams SCOPE teams PER team LIMIT 1 WINDOW 100d", "pair SCOPE pair PER client,seat LIMIT 1 WINDOW 100d")
 	long, longer := strings.Repeat("n", 300), strings.Repeat("n", 3000)
 	o.send("RL.CLIENT.SET acme APIKEY first-secret")
 	for who, request := range map[string]string{
@@ -129,8 +129,8 @@ func TestResetFindsHashedBuckets(t *testing.T) {
 		}
 		o.expectDecision(true, check...)
 	}
-	o.send("RL.CHECK carl ATTR user ada")
-	o.says("reset carl", "Nothing was reset", "may have further buckets", "pair (by client, user)")
+	o.send("RL.CHECK carl ATTR seat ada")
+	o.says("reset carl", "Nothing was reset", "may have further buckets", "pair (by client, seat)")
 }
 
 func TestExplainLeavesOutWhatCannotMatch(t *testing.T) {

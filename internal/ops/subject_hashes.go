@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -83,8 +84,12 @@ func (q *inquiry) unsearchable() string {
 	record, _ := q.view.Records().Get(q.client())
 	lacksKey := len(record.Keys) > 0 && q.secret == ""
 	about := q.identified(nil)
+	namesCaller := func(per string) bool {
+		per = cmp.Or(policy.StandIn(per), per)
+		return per == "client" || q.kind == kindAddress && per == "address"
+	}
 	for rule := range q.view.From("") {
-		byCaller := slices.Contains(rule.Per, "client") || q.kind == kindAddress && slices.Contains(rule.Per, "address")
+		byCaller := slices.ContainsFunc(rule.Per, namesCaller)
 		if byCaller && !rule.Blocks() && !rule.Expired(q.now) && q.caller.SeesPolicy(rule) && q.lacksValue(rule, about) {
 			add(rule.Name, rule.Per)
 		}
@@ -111,5 +116,6 @@ func (q *inquiry) lacksValue(rule *policy.Rule, about *policy.Request) bool {
 			about = bucketname.With(*about, []input.Pair{{Key: field, Value: texts[0]}})
 		}
 	}
-	return rule.Lacks(about) != "" && q.canMeet(rule, nil)
+	hasUsers := rule.CountsBy("client") && rule.CountsBy("user") // the client stands in for only one of them
+	return (hasUsers || rule.Lacks(about) != "") && q.canMeet(rule, nil)
 }

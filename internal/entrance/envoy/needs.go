@@ -105,6 +105,9 @@ func (s *Server) warnOfUnnamedKey(c *call) {
 
 // has reports whether the call has an entry with that key, or one that stands for it.
 func (k *check) has(key string) bool {
+	if standIn := policy.StandIn(key); standIn != "" && !k.seen[key] {
+		return standIn != address.Attr || k.has("remote_address") // every call has a client
+	}
 	return k.seen[key] || key == "remote_address" && k.seen[address.Attr]
 }
 

@@ -40,7 +40,7 @@ func TestWarningOfMissingEntries(t *testing.T) {
 // An entry that only some visitors have is missed once, and only if no call has had it.
 func TestWarningOfOptionalEntries(t *testing.T) {
 	withNode(t, checked, func(t *testing.T, n *testNode) {
-		const org = "- {name: a, limit: 99, window: 1h, per: [org]}\n"
+		const org = "- {name: a, limit: 99, window: 1h, per: [org, user]}\n"
 		for _, policies := range []string{org, org + "- {name: b, limit: 99, window: 1h, per: [team]}"} {
 			n.setPolicies(t, policies)
 			n.policies.Store(n.View().WithRecords(nil))
