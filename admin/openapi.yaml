@@ -989,8 +989,9 @@ components:
               decided: {type: integer, format: int64}
               denied: {type: integer, format: int64, description: "In shadow mode, what the policy would have denied."}
               last_ms: {type: integer, format: int64, description: "When the policy last applied, in Unix milliseconds."}
-              last: {type: string, description: 'That in words, or "never", "unknown" or "not counted".'}
+              last: {type: string, description: 'That in words, or "never", "not since the restart", "unknown" or "not counted".'}
               hidden_by: {type: string, description: A policy that applies in its place.}
+              reason: {type: string, description: "Otherwise, why the policy has not applied."}
               warnings: {$ref: "#/components/schemas/Texts"}
     Top:
       type: object

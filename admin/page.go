@@ -133,7 +133,8 @@ func (s *Server) view(r *http.Request) *view {
 	s.addIncident(v, r, q, &report)
 	switch name {
 	case "policies":
-		v.Policies = newPoliciesView(&report, limits, now)
+		shown := listQuery{now: now, count: policiesShown, inUse: s.ops.InUse(r.Context())}
+		v.Policies = newPoliciesView(&report, limits, shown)
 	case "clients":
 		v.Clients = newClientsView(topRows(&report, byAsked, policies, caller))
 		if !live { // reading usage asks the owners, so a refresh leaves it alone

@@ -22,6 +22,7 @@ type policiesView struct {
 	Rules     []rateRow
 	MoreRules int64
 	Blocks    ops.BlockList
+	Restart   uint64   // a block with a lower version may have applied before a restart
 	WouldDeny []keyRow // by shadow policies and rules
 }
 
@@ -47,11 +48,12 @@ func (row rateRow) Uncounted() bool { return row.Last == adminapi.LastUncounted 
 // Never reports whether the row's policy has applied on no node.
 func (row rateRow) Never() bool { return row.Last == adminapi.LastNever }
 
-func newPoliciesView(report *activity.Report, limits visibleLimits, now int64) *policiesView {
-	list := newPolicyList(report, limits, listQuery{now: now, count: policiesShown})
+func newPoliciesView(report *activity.Report, limits visibleLimits, q listQuery) *policiesView {
+	list := newPolicyList(report, limits, q)
 	isShadow := func(r adminapi.TopRow) bool { return r.Shadow }
 	v := &policiesView{
-		More: list.More, Notes: list.Notes, Blocks: ops.ListBlocks(limits.policies, list.uses, now, limits.caller),
+		More: list.More, Notes: list.Notes, Restart: list.restart,
+		Blocks:    ops.ListBlocks(limits.policies, list.uses, q.now, limits.caller),
 		WouldDeny: keyRows(topRows(report, byDenied, limits.policies, limits.caller), isShadow),
 	}
 	rates := make(map[string]activity.PolicyRate, len(report.Policies))

@@ -24,7 +24,8 @@ func (s *Server) getPolicyList(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	report := s.ops.Report(r.Context())
-	list := newPolicyList(&report, s.limitsFor(s.caller(r)), listQuery{now: s.ops.Now(), count: int(count), blocks: true})
+	q := listQuery{now: s.ops.Now(), count: int(count), blocks: true, inUse: s.ops.InUse(r.Context())}
+	list := newPolicyList(&report, s.limitsFor(s.caller(r)), q)
 	return respond(w, list.PolicyList, nil)
 }
 
@@ -32,19 +33,24 @@ type listQuery struct {
 	now    int64
 	count  int  // the most rows
 	blocks bool // the page has a table of its own for them
+	inUse  func(*policy.Rule) bool
 }
 
 type policyList struct {
 	adminapi.PolicyList
 
-	rules []*policy.Rule // those of Rows
-	uses  map[string]activity.PolicyUse
+	rules   []*policy.Rule // those of Rows
+	uses    map[string]activity.PolicyUse
+	restart uint64 // the latest activity.Health.Restart
 }
 
 // newPolicyList describes the policies that the caller sees.
 func newPolicyList(report *activity.Report, limits visibleLimits, q listQuery) policyList {
 	uses, incomplete := report.PolicyUses(q.now)
 	list := policyList{uses: uses}
+	for i := range report.Health {
+		list.restart = max(list.restart, report.Health[i].Restart)
+	}
 	list.rules, list.More = choosePolicies(limits, uses, q)
 	list.Rows, list.Notes = []adminapi.PolicyRow{}, notesOnCounts(report.Health, incomplete)
 	warnings := map[string][]string{}
@@ -64,13 +70,26 @@ func newPolicyList(report *activity.Report, limits visibleLimits, q listQuery) p
 			row.Last = adminapi.LastUncounted
 		case len(incomplete) > 0:
 			row.Last = adminapi.LastUnknown
+		case rule.Version < list.restart, q.inUse(rule):
+			row.Last, row.Reason = adminapi.LastRestart, reasonOf(rule, " since the restart")
 		default:
-			row.Last = adminapi.LastNever
+			row.Last, row.Reason = adminapi.LastNever, reasonOf(rule, "")
 		}
-		row.HiddenBy = limits.hiderOf(rule, uses, q.now)
+		if row.HiddenBy = limits.hiderOf(rule, uses, q.now); row.HiddenBy != "" {
+			row.Reason = ""
+		}
 		list.Rows = append(list.Rows, row)
 	}
 	return list
+}
+
+// reasonOf says why rule has not applied. The nodes do not note what checks have, so it names all that rule needs.
+func reasonOf(rule *policy.Rule, since string) string {
+	needs := rule.Needs()
+	if needs == nil {
+		return "No check has reached it" + since + ". RL.ALLOW uses no policies."
+	}
+	return display.Readable("No check with " + strings.Join(needs, " and ") + " has reached it" + since + ".")
 }
 
 // choosePolicies returns the policies in the order of the list, and the number of those that do not fit. It prefers the

@@ -1,6 +1,9 @@
 package policy
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // NearMiss is a policy that matches a request in all but one attribute.
 type NearMiss struct {
@@ -75,6 +78,23 @@ func (r *Rule) misses(p *lookup) (attr string, n int) {
 		check(name, has || ofPath || r.derives(p.Request, name))
 	}
 	return attr, n
+}
+
+// Needs returns what a check must have to match the rule, such as "TIER pro" and "the attribute team".
+func (r *Rule) Needs() []string {
+	needs := r.Conditions()
+	for _, name := range r.Per {
+		switch builtin := builtinName(name); {
+		case builtin == attrClient, isUser(name), r.list(cmp.Or(builtin, name)) != nil:
+		case name == PerAPIKey:
+			needs = append(needs, "a record's API key")
+		case parameterOf(name) != "":
+			needs = append(needs, "a URI")
+		case !r.FromTarget(name):
+			needs = append(needs, "the attribute "+name)
+		}
+	}
+	return slices.Compact(needs)
 }
 
 // conditionText returns the rule's condition on an attribute, such as "TIER gold" or "PER region".

@@ -11,8 +11,8 @@ import (
 )
 
 const policiesListHelp = `The counts are for the whole cluster, and each node counts from its start.
-NEVER marks a policy that has applied to no request in that time. If there are
-more policies than --count, blocks and clients' policies are left out first.
+NEVER marks a policy that has applied to no request, with the reason. If there
+are more than --count, blocks and clients' policies are left out first.
 
 Examples:
   rlserver policies list
@@ -46,6 +46,9 @@ func printPolicyList(w io.Writer, list *adminapi.PolicyList) {
 		printWrapped(w, "  ", row.Rule)
 		if row.HiddenBy != "" {
 			printWrapped(w, "  ", "Hidden by "+row.HiddenBy+", which applies in its place.")
+		}
+		if row.Reason != "" {
+			printWrapped(w, "  ", row.Reason)
 		}
 		for _, warning := range row.Warnings {
 			printWrapped(w, "  Warning: ", warning)

@@ -90,6 +90,9 @@ func (n *Node) health() activity.Health {
 		return h
 	}
 	h.Separate = n.member.Separate()
+	if n.member.Returns() {
+		h.Restart = n.member.Epoch()
+	}
 	disk := n.persister.Stats()
 	if err := cmp.Or(disk.JournalErr, disk.SaveErr); err != nil {
 		h.Disk = err.Error()

@@ -21,7 +21,8 @@ type blockRow struct {
 	Who, Link, Policy string // Link is empty unless the block is a list, or for one client or range
 	Left, End         string // empty for a permanent block
 	Denied            uint64 // since the nodes started
-	Last              string // when it last denied; empty if it never has
+	Last              string // when it last denied; empty if it has not since then
+	Version           uint64
 }
 
 // firstHalf returns the CLIENT half of a block if rule is its ATTR half and the caller sees both, and otherwise nil.
@@ -61,6 +62,7 @@ func ListBlocks(policies *policy.View, uses map[string]activity.PolicyUse, now i
 	slices.SortStableFunc(blocks, func(a, b *policy.Rule) int { return cmp.Compare(b.Version, a.Version) })
 	for _, rule := range blocks[:min(len(blocks), topShown)] {
 		row := blockRow{Who: display.Readable(cmp.Or(display.Conditions(rule), "all requests")), Policy: display.Readable(rule.Name)}
+		row.Version = rule.Version
 		if subject := subjectOfBlock(rule); !subject.empty() {
 			row.Who, row.Link = strings.TrimPrefix(row.Who, "CLIENT "), adminapi.Subject(subject).URL("/")
 		}

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // UsageQuery selects a page of usage.
@@ -40,6 +43,24 @@ func (c *Core) Usage(ctx context.Context, caller Caller, q UsageQuery) (activity
 	}
 	page.Usage = slices.DeleteFunc(page.Usage, func(u activity.Usage) bool { return !caller.Sees(u.Client) })
 	return page, nil
+}
+
+// inUsePatience limits the search of InUse, because the status page repeats it with each refresh.
+const inUsePatience = 250 * time.Millisecond
+
+// InUse returns a function that reports whether the first page of a policy's usage has a bucket of that policy. All its
+// calls together search for inUsePatience. It skips windows of up to a minute, whose buckets soon go.
+func (c *Core) InUse(ctx context.Context) func(*policy.Rule) bool {
+	end := background.Now().Add(inUsePatience)
+	return func(rule *policy.Rule) bool {
+		ctx, cancel := context.WithDeadline(ctx, end)
+		defer cancel()
+		if rule.Window <= int64(time.Minute) || ctx.Err() != nil {
+			return false
+		}
+		page, _ := c.Buckets.ListUsage(ctx, rule.Name, "")
+		return slices.ContainsFunc(page.Usage, func(u activity.Usage) bool { return u.Policy == rule.Name })
+	}
 }
 
 // DescribePrevious returns a previous window in words, or "" if w is nil.

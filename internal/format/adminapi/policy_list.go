@@ -23,12 +23,14 @@ type PolicyRow struct {
 	Last    string `json:"last"`              // that in words, such as "3s ago", or one of the constants below
 
 	HiddenBy string   `json:"hidden_by,omitempty"` // a policy that applies in its place
+	Reason   string   `json:"reason,omitempty"`    // otherwise, a sentence on why it has not applied
 	Warnings []string `json:"warnings,omitempty"`
 }
 
 // The values of PolicyRow.Last that are no times.
 const (
 	LastNever     = "never"
-	LastUnknown   = "unknown"     // not on the nodes that have reported
-	LastUncounted = "not counted" // a price, or a policy with MODE off
+	LastRestart   = "not since the restart" // it may have applied before
+	LastUnknown   = "unknown"               // not on the nodes that have reported
+	LastUncounted = "not counted"           // a price, or a policy with MODE off
 )

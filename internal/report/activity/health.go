@@ -42,6 +42,7 @@ type Health struct {
 	TwoLimits    *TwoLimits  // nil if no key has had two
 	Policies     []PolicyUse // the busiest first
 	AllPolicies  bool        // a policy that Policies lacks has not applied on this node
+	Restart      uint64      // the Raft log index of a restart; Policies lacks the earlier uses of older policies
 	Certificates []Certificate
 	Verdicts     []Verdict // on any node
 	Judged       bool      // always true; without it, a node of release 0.7.0 ignores Verdicts

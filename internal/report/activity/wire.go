@@ -17,7 +17,7 @@ const (
 	refusalOverhead = 42
 	mistakeOverhead = 32
 	dateOverhead    = 32
-	healthOverhead  = 240 + 2*5*(historySteps+2)
+	healthOverhead  = 250 + 2*5*(historySteps+2)
 )
 
 // Encode returns a merged report in at most size bytes, which must be at least 32 KB. It omits the
