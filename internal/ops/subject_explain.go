@@ -88,7 +88,7 @@ func (q *inquiry) precedenceNotes() (notes []string) {
 				replaced = append(replaced, display.Readable(c.Rule.Name))
 			}
 		}
-		if replaced != nil {
+		if replaced != nil && !e.Rule.Blocks() {
 			notes = append(notes, fmt.Sprintf("The policy %s replaces %s.", display.Readable(e.Rule.Name), display.List(replaced, topShown)))
 		}
 		seen := slices.DeleteFunc(e.Takeovers, func(t policy.NearMiss) bool { return !q.caller.SeesPolicy(t.Rule) })
