@@ -69,7 +69,6 @@ func judgeCluster(
 		f.judgeNode(&report.Health[i], status)
 	}
 	f.judgeMistakes(report.Health)
-	f.judgeTwoLimits(report.Health, limits.caller)
 	f.judgePasswords(report.Health)
 	f.judgeCertificates(report.Health, time.Unix(0, now))
 	f.judgePolicies(limits.warnings)

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
 )
@@ -27,30 +26,5 @@ func (f *findings) judgeMistakes(all []activity.Health) {
 			display.Count(m.Count), display.Count(m.Requests), route, display.List(nodes[route], display.NamesShown), m.Cause)
 		f.add(adminapi.TopicServer, "", display.Readable(problem),
 			"Correct the caller's configuration, or the policy. Until then, these requests fail, or pass without a limit.")
-	}
-}
-
-// judgeTwoLimits adds one finding for each pair of limits with which a key was asked in turn.
-func (f *findings) judgeTwoLimits(all []activity.Health, caller ops.Caller) {
-	reported := map[[2]string]bool{}
-	for i := range all {
-		two := all[i].TwoLimits
-		if two == nil {
-			continue
-		}
-		limits := two.Limits
-		slices.Sort(limits[:])
-		if reported[limits] {
-			continue
-		}
-		reported[limits] = true
-		key := "a key"
-		if caller.Sees(two.Key) && caller.Runs("rl.top") {
-			key = `the key "` + display.Readable(two.Key) + `"`
-		}
-		f.add(adminapi.TopicServer, "",
-			fmt.Sprintf("In the last minute, RL.ALLOW got %s with two limits in turn: (%s) and (%s). "+
-				"A key has only one bucket, so neither limit holds", key, limits[0], limits[1]),
-			"Give each limit its own key, such as login:KEY and api:KEY. If you are deploying a changed limit, this ends by itself.")
 	}
 }

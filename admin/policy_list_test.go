@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -28,23 +27,6 @@ func TestPolicyThatBecomesHidden(t *testing.T) {
 		row := newPolicyList(&report, visibleLimits{policies: new(policy.View).Set(set...)}, listQuery{now: start, count: 10}).Rows[1]
 		if got := strings.TrimSpace(row.Last + " " + row.HiddenBy); got != want {
 			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}
-
-func TestFindingsRespectKeyPatterns(t *testing.T) {
-	health := []activity.Health{
-		{TwoLimits: &activity.TwoLimits{Key: "acme\x1b", Limits: [2]string{"5", "100"}}},
-		{TwoLimits: &activity.TwoLimits{Key: "other", Limits: [2]string{"100", "5"}}},
-	}
-	for want, caller := range map[string]ops.Caller{
-		`got the key "acme\x1b" with`: {},
-		"got a key with":              {Patterns: func(key string) bool { return key == "own" }},
-		"got a key with two":          {Commands: func(command string) bool { return command != "rl.top" }},
-	} {
-		var f findings
-		if f.judgeTwoLimits(health, caller); len(f) != 1 || !strings.Contains(f[0].Problem, want) {
-			t.Errorf("got %+v, want %s", f, want)
 		}
 	}
 }

@@ -16,10 +16,11 @@ type form struct {
 	words         []string // of the options
 }
 
-// The forms of RL.ALLOW, of a request for the policies, and of the options that select a policy's bucket.
+// The forms of RL.ALLOW, of a request for the policies, and of the words that select a key's or a policy's bucket.
 var (
 	allowForm  = newForm(decide.FieldsOf(decide.InAllow))                    //nolint:gochecknoglobals // a read-only table
 	checkForm  = newForm(decide.FieldsOf(decide.InCheck))                    //nolint:gochecknoglobals // a read-only table
+	limitForm  = newForm(decide.FieldsOf(decide.InRefundLimit))              //nolint:gochecknoglobals // a read-only table
 	policyForm = newForm(decide.FieldsOf(decide.InRefund).At(decide.Option)) //nolint:gochecknoglobals // a read-only table
 )
 

@@ -33,7 +33,7 @@ func Inherit(spec Spec, b *Bucket, from Spec, other *Bucket, now int64) {
 	if spec.Window != from.Window || !keepsIDs(from, spec) {
 		return
 	}
-	units := Used(from, other, now)
+	units := Used(from, other, max(now, other.Pause.End)) // the rest of a pause is no use
 	if spec.Limit < from.Limit && spec.Burst < from.Burst {
 		units, _ = product(units, spec.Burst).quoRem(from.Burst)
 	}

@@ -80,9 +80,13 @@ func (s *Store) load(at *address, now int64) *loaded {
 	hasGaps := facts.Gaps.Latest() != 0
 	bucket := at.kind.bucketKey(key)
 	if bucket == nil {
-		key = key[len(kinds[at.kind].prefix):]
+		key = at.kind.trim(key)
 		a.Account = account.New(facts, key, account.Plain)
-		add(address{slot: sl, hash: s.hash(key), key: key}, &a.Own().Current, &a.Own().Restarted)
+		own := address{slot: sl, hash: s.hash(key), key: key}
+		if at.kind.ofKey() {
+			own = own.sibling(at.kind)
+		}
+		add(own, &a.Own().Current, &a.Own().Restarted)
 		if hasGaps {
 			add(s.locateKind(sl, keyMarkKind, key), &a.Own().Mark, nil)
 			add(s.locateKind(sl, flushMarkKind, nil), &a.Flush, nil)

@@ -18,6 +18,8 @@ type change struct {
 	strict bool
 	bucket limit.Bucket // apply loads it, and calls modify on it
 
+	inherited *limit.Bucket // what a key's new bucket begins with, or nil
+
 	adjusts bool  // it is no decision, so the time of the last charge stays
 	fullIn  int64 // modify may set a lower bound of the nanoseconds until the bucket is full, which saves sweeps
 
@@ -95,9 +97,12 @@ func (s *Store) reportEmptied(sl *slot, e *entry, collectors Collector) {
 	}
 }
 
-// initialBucket returns the bucket for a key without an entry. It is full, except that a strict
-// bucket (of a policy with ONLOSS empty) counts as emptied at the slot's last data loss.
+// initialBucket returns the bucket for a key without an entry. It is full unless it inherits units, except
+// that a strict bucket (of a policy with ONLOSS empty) counts as emptied at the slot's last data loss.
 func (c *change) initialBucket() limit.Bucket {
+	if c.inherited != nil {
+		return *c.inherited
+	}
 	return account.Initial(&c.spec, c.strict, c.slot.lossAt)
 }
 
@@ -127,6 +132,7 @@ func (s *Store) convert(sl *slot, e *entry, next specKey) (grown int64) {
 
 // insertEntry creates the entry for c's bucket, and marks it as changed for the given collectors (journal,
 // replica). It returns nil if the spec table is full. The caller must add bytes to the memory account.
+// It must follow a call of find with c's address.
 func (s *Store) insertEntry(c *change, collectors Collector) (e *entry, bytes int64) {
 	id, bytes, ok := s.specs.acquire(specKey{spec: c.spec})
 	if !ok {
@@ -138,7 +144,11 @@ func (s *Store) insertEntry(c *change, collectors Collector) (e *entry, bytes in
 	e.setStrict(c.strict)
 	sl.putCharged(e, &c.bucket, c.now, c.fullIn)
 	s.markDirty(sl, e, collectors)
-	s.keyCounter(sl, c.kind != keyKind).Add(1)
+	isNewKey := c.kind.ofKey()
+	if isNewKey && c.crowded {
+		isNewKey = !sl.flagSiblings(c.hash, e, 0)
+	}
+	s.countEntry(sl, isNewKey, 1)
 	if c.kind.isKept() {
 		s.kept[sl.number].Add(1)
 	}

@@ -46,14 +46,10 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 		sl.lockFor(q.holder)
 		if e := sl.find(&q.address); e != nil {
 			stored := s.specs.at(e.bits)
-			if *stored == q.spec {
+			if *stored == q.spec && e.bits&siblingFlag == 0 {
 				stored = &q.spec // so that further comparisons are of pointers
-			} else if q.kind == keyKind {
-				s.watchLimit(e, q)
-			} else if !q.req.Overdraw && policy.IsQuota(*stored) && !limit.SameWindows(*stored, q.spec) {
-				sl.mu.Unlock()
-				s.memory.adjust(-reserved)
-				return s.decideAlone(q, d) // see useOwnWindows
+			} else if q.kind == keyKind || q.changesQuota(stored) {
+				break
 			}
 			grown, err := s.charge(e, stored, q, d)
 			sl.mu.Unlock()
@@ -61,6 +57,9 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 				s.evictExcess(q.now, s.requesterOf(&q.address, &q.spec))
 			}
 			return err
+		}
+		if q.crowded && q.kind == keyKind {
+			break
 		}
 		if q.foreign {
 			s.useOwnWindows(q, nil, s.view())
@@ -78,6 +77,14 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 		}
 		reserved = max(reserved, need)
 	}
+	sl.mu.Unlock()
+	s.memory.adjust(-reserved)
+	return s.decideAlone(q, d) // see findOfKey and useOwnWindows
+}
+
+// changesQuota reports whether q would give other windows to a quota with the spec stored.
+func (q *decideArgs) changesQuota(stored *limit.Spec) bool {
+	return !q.req.Overdraw && policy.IsQuota(*stored) && !limit.SameWindows(*stored, q.spec)
 }
 
 func (s *Store) countError(err error) {

@@ -33,6 +33,8 @@ type part struct {
 	penalty      int64 // Ask.Penalty
 	trial        bool  // Ask.Trial
 	penaltyEnded bool  // the bucket has a penalty that has ended; a charge deletes it
+
+	pausedUntil int64 // the end of the last pause of a key's other buckets, or 0
 }
 
 // multiDecide is one all-or-nothing decision over several buckets.
@@ -42,7 +44,7 @@ type multiDecide struct {
 	slots  []*slot // those of the parts, each once, in the order of their numbers
 	holder *Held
 
-	penalized bool // a denial has started a penalty
+	stored bool // even a denial may have stored an entry: a penalty, or a key's new bucket
 }
 
 // decideMulti reports whether the request is allowed, or for TakeEarly whether it is charged.
@@ -115,7 +117,7 @@ func (s *Store) decideParts(t *multiDecide, out []limit.Decision) (bool, error) 
 // decision has taken the store over its limit.
 func (s *Store) unlockAndEvict(t *multiDecide, grown int64, out []limit.Decision) {
 	unlockAll(t.slots)
-	if s.memory.adjust(grown); grown > 0 || t.penalized {
+	if s.memory.adjust(grown); grown > 0 || t.stored {
 		s.evictExcess(t.parts[0].now, s.requesterOfAll(t, out))
 	}
 }
@@ -162,7 +164,10 @@ func (s *Store) peekAll(
 	for i := range t.parts {
 		p := &t.parts[i]
 		p.entry = p.slot.find(&p.address)
-		if p.detours != nil || p.foreign || p.entry != nil && *s.specs.at(p.entry.bits) != p.spec {
+		otherSpec := p.entry != nil && *s.specs.at(p.entry.bits) != p.spec
+		if p.kind.ofKey() {
+			s.findOfKey(t, p)
+		} else if p.detours != nil || p.foreign || otherSpec {
 			s.useOwnWindows(&p.decideArgs, p.entry, view)
 		}
 		p.need, p.charges, p.idState = 0, p.req.Charges(), limit.IDUnknown
@@ -183,6 +188,8 @@ func (s *Store) peekAll(
 		}
 		if p.penalty != 0 {
 			s.applyPenalty(t, p, &out[i])
+		} else if p.pausedUntil > p.now {
+			s.applyPause(p, &out[i])
 		}
 		if allowed = allowed && out[i].Allowed > 0; !allowed || !p.charges {
 			continue
@@ -221,6 +228,9 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 		}
 		if p.penaltyEnded {
 			s.remove(new(s.locateKind(p.slot, penaltyKind, p.key)))
+		}
+		if p.kind.ofKey() {
+			p.ageSiblings(p.entry)
 		}
 		stored, since := &p.spec, p.now
 		if p.entry != nil {

@@ -40,11 +40,12 @@ const (
 	// installedFlag is set until the first charge of a bucket from the disk or from another node.
 	installedFlag = 1 << 29
 	termsFlag     = 1 << 28 // the spec comes with the terms of a bill
+	siblingFlag   = 1 << 31 // the entry is one of several buckets of an RL.ALLOW key
 )
 
 func (e *entry) kind() kind { return kind(e.bits & kindMask >> kindShift) }
 
-// policy reports whether e belongs to a policy rather than to an RL.ALLOW key.
+// policy reports whether e is in the namespace of policies, as all but the first bucket of an RL.ALLOW key are.
 func (e *entry) policy() bool { return e.bits&kindMask != 0 }
 
 // strict reports whether e is protected from eviction and emptied after a data loss.

@@ -243,7 +243,11 @@ func (s *Store) deleteEntry(sl *slot, h uint64, e *entry) {
 		s.recordDeletion(sl, e, w, mustRecord)
 	}
 	freed := sl.bytes(e) + s.specs.release(e.bits)
-	s.keyCounter(sl, e.policy()).Add(-1)
+	endsKey := e.kind().ofKey()
+	if e.bits&siblingFlag != 0 {
+		endsKey = !sl.flagSiblings(h, e, 1)
+	}
+	s.countEntry(sl, endsKey, -1)
 	if e.kind().isKept() {
 		s.kept[sl.number].Add(-1)
 	}
@@ -253,6 +257,14 @@ func (s *Store) deleteEntry(sl *slot, h uint64, e *entry) {
 		s.pools[sl.level(strangerRank)].remove(sl.number)
 	}
 	s.memory.adjust(-freed)
+}
+
+// countEntry counts n new entries. Of the buckets of an RL.ALLOW key, one counts as the key, and the others as a policy's.
+func (s *Store) countEntry(sl *slot, asKey bool, n int32) {
+	if !asKey {
+		sl.policies += n
+	}
+	s.keyCounter(sl, !asKey).Add(int64(n))
 }
 
 // keyCounter returns the counter that includes a bucket of this slot: replicas, policy buckets or

@@ -53,7 +53,7 @@ func (s *Store) detoursOf(at *address, chargedLimit, now int64) []policy.Detour 
 // followDetours finds the detours of t's buckets, and brings back what has been undone. It returns the
 // policies that it has used.
 func (s *Store) followDetours(t *multiDecide) *policy.View {
-	if t.parts[0].kind == keyKind {
+	if t.parts[0].kind.ofKey() {
 		return &s.noPolicies
 	}
 	view := s.view()

@@ -14,7 +14,7 @@ import (
 type kind uint8
 
 const (
-	keyKind        kind = iota // the bucket of an RL.ALLOW key
+	keyKind        kind = iota // the first bucket of an RL.ALLOW key
 	bucketKind                 // the bucket of a policy or of an Envoy domain
 	penaltyKind                // see penalty.go
 	closedKind                 // the previous window of a quota
@@ -25,6 +25,9 @@ const (
 	bucketMarkKind             // the reset of a policy's bucket in a slot with gaps
 	keyMarkKind                // the same for an RL.ALLOW key
 	flushMarkKind              // the same for all RL.ALLOW keys of the slot
+	secondKind                 // the further buckets of an RL.ALLOW key; see siblings.go
+	thirdKind
+	fourthKind
 	kindCount
 )
 
@@ -48,6 +51,9 @@ var kinds = [kindCount]struct { //nolint:gochecknoglobals // a read-only table
 	bucketMarkKind: {"\x80\x80\x00p", last, withGaps, account.Plain, false},
 	keyMarkKind:    {"\x80\x80\x00k", last, withGaps, account.Plain, false},
 	flushMarkKind:  {"\x80\x80\x00f", last, withGaps, account.Plain, false},
+	secondKind:     {"\x80\x80\x002", byUse, untilFull, account.Plain, true},
+	thirdKind:      {"\x80\x80\x003", byUse, untilFull, account.Plain, true},
+	fourthKind:     {"\x80\x80\x004", byUse, untilFull, account.Plain, true},
 }
 
 // eviction is when an entry is evicted, among those of its rank.
@@ -90,18 +96,24 @@ func (r *Record) kind() kind {
 func (k kind) isKept() bool   { return kinds[k].sweep == withDetour }
 func (k kind) isClosed() bool { return kinds[k].role == account.Closed }
 
+// ofKey reports whether an entry is one of the buckets of an RL.ALLOW key.
+func (k kind) ofKey() bool { return k == keyKind || k >= secondKind }
+
+// trim returns the key of an entry without its prefix.
+func (k kind) trim(key []byte) []byte { return key[len(kinds[k].prefix):] }
+
 // isQuota reports whether an entry with spec belongs to a quota. A closed window may be shorter than a day.
 func (k kind) isQuota(spec *limit.Spec) bool { return policy.IsQuota(*spec) || k.isClosed() }
 
 // bucketKey returns the key of the policy's bucket to which the entry with a key belongs, or nil if there is none.
 func (k kind) bucketKey(key []byte) []byte {
 	switch {
-	case k == keyKind, k == keyMarkKind, k == flushMarkKind:
+	case k.ofKey(), k == keyMarkKind, k == flushMarkKind:
 		return nil
 	case k.isKept():
 		return parseKept(key).To
 	}
-	return key[len(kinds[k].prefix):]
+	return k.trim(key)
 }
 
 // role returns the role of the entry with a key. The keys of an Envoy domain begin with an empty name.

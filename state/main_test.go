@@ -94,8 +94,17 @@ func checkStore(tb rapid.TB, s *Store) {
 			memory += sl.bytes(e)
 			refs[s.specs.record(e.bits).specKey]++
 			at := s.locate(e.key())
-			if e.policy() {
+			var all siblings
+			if e.kind().ofKey() {
+				all = sl.siblings(h, e.kind().trim(e.key()), nil)
+			}
+			if flagged := e.bits&siblingFlag != 0; flagged != (len(all) > 1) {
+				tb.Errorf("slot %d: %q is one of %d buckets, and its flag is %t", i, e.key(), len(all), flagged)
+			}
+			if all == nil || all[0] != e {
 				policiesInSlot++
+			}
+			if e.policy() {
 				at = s.locatePolicy(uint16(i), e.key())
 			}
 			if at.slot != sl || at.hash>>posShift != h>>posShift {

@@ -11,14 +11,14 @@ import (
 // Add charges the units that r uses to the bucket with r's key. Only a fixed window is charged beyond its limit.
 // The units of a quota's ended window go to its previous window. After ErrNoRoom, nothing is charged.
 func (s *Store) Add(slot uint16, r *Record, now int64) error {
-	return s.update(slot, r, now, func(a *loaded) { a.Add(r.count()) })
+	return s.update(slot, r, now, true, func(a *loaded) { a.Add(r.count()) })
 }
 
 // Merge adds what a slot with gaps lacks of r, a bucket of a copy with the given slot version. Copies may
 // come in any order and any number of times: no unit is added twice. The only error is ErrNoRoom.
 func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
-	return s.update(slot, r, now, func(a *loaded) {
-		if r.Gone || a.Gaps.Latest() == 0 {
+	return s.update(slot, r, now, false, func(a *loaded) {
+		if a.Gaps.Latest() == 0 {
 			return
 		}
 		switch c := r.count(); r.kind() {
@@ -28,8 +28,12 @@ func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
 			a.MergeKept(a.KeptAt(parseKept(r.Key)), c, version)
 		case keptResetKind:
 			a.MergeKeptReset(a.KeptAt(parseKept(r.Key)), c, version)
-		case bucketMarkKind, keyMarkKind:
+		case bucketMarkKind:
 			a.MergeMark(c)
+		case keyMarkKind:
+			if a.MergeMark(c) {
+				s.repeatReset(new(s.locate(a.Own().Key)), c, now)
+			}
 		case flushMarkKind:
 			if a.MergeFlush(c) {
 				s.repeatFlush(&s.slots[slot%Slots], c, now)
@@ -40,12 +44,21 @@ func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
 	})
 }
 
+// repeatReset removes the units from before a mark from the further buckets of a key, whose slot must be locked.
+func (s *Store) repeatReset(key *address, mark *account.Count, now int64) {
+	for _, k := range keyKinds[1:] {
+		s.edit(new(key.sibling(k)), now, func(a *loaded) { a.RepeatReset(mark) })
+	}
+}
+
 // repeatFlush removes the units from before a mark from all RL.ALLOW keys of a slot, which must be locked.
 func (s *Store) repeatFlush(sl *slot, mark *account.Count, now int64) {
 	var all []address
 	for it := range sl.tree.Scan {
-		if e := sl.at(it.number()); !e.policy() {
-			all = append(all, s.locate(bytes.Clone(e.key())))
+		if e := sl.at(it.number()); e.kind().ofKey() {
+			at := s.locateEntry(sl, e)
+			at.key = bytes.Clone(at.key)
+			all = append(all, at)
 		}
 	}
 	for i := range all {
@@ -54,7 +67,8 @@ func (s *Store) repeatFlush(sl *slot, mark *account.Count, now int64) {
 }
 
 // update locks the slot, and edits the account of r. It then evicts as much as that has added beyond the memory limit.
-func (s *Store) update(slot uint16, r *Record, now int64, change func(*loaded)) error {
+// With inherits, a key's new bucket begins as in a decision. A returning copy has inherited its units already.
+func (s *Store) update(slot uint16, r *Record, now int64, inherits bool, modify func(*loaded)) error {
 	if r.mostBytes() > s.memory.ceiling.Load() {
 		return ErrNoRoom
 	}
@@ -63,6 +77,11 @@ func (s *Store) update(slot uint16, r *Record, now int64, change func(*loaded)) 
 	at.slot.lockFor(nil)
 	defer at.slot.mu.Unlock()
 	s.followUndo(&at, r.Spec.Limit, now)
-	s.edit(&at, now, change)
+	if inherits && at.kind.ofKey() {
+		s.choose(&change{address: at, spec: r.Spec, now: now}, at.siblings(nil), true)
+	}
+	if !r.Gone { // it has no spec
+		s.edit(new(s.locateLimit(&at, &r.Spec, now)), now, modify)
+	}
 	return nil
 }

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -10,58 +11,148 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// model is a reference store: a plain map of buckets. It ignores sweeps unless the clock can go
-// back, because otherwise they must not affect any result.
+// model is a reference store: a plain map of buckets.
 type model struct {
-	keys    map[string]*modelBucket
+	keys    map[string]*modelKey
 	forward bool // the clock never goes back in this run
+	several bool // the run has clearly different limits; without them and with forward, sweeps must not affect any result
+	charges int
 }
+
+// modelKey has a key's buckets, or nil in their places.
+type modelKey [limit.MaxBuckets]*modelBucket
 
 type modelBucket struct {
 	spec   limit.Spec
 	bucket limit.Bucket
 	seen   int64
+	charge int // the number of its last charge, or 0
+}
+
+func (b *modelBucket) used(now int64) bool {
+	return b != nil && limit.FullIn(b.spec, &b.bucket, now) > 0
+}
+
+func (m *model) key(key string) *modelKey {
+	if m.keys[key] == nil {
+		m.keys[key] = new(modelKey)
+	}
+	return m.keys[key]
+}
+
+func (k *modelKey) all() []*modelBucket {
+	return slices.DeleteFunc(slices.Clone(k[:]), func(b *modelBucket) bool { return b == nil })
+}
+
+// nearest returns the stored bucket that spec uses, or nil.
+func (k *modelKey) nearest(spec limit.Spec, now int64) *modelBucket {
+	all := slices.DeleteFunc(k.all(), func(b *modelBucket) bool { return !b.used(now) && !b.spec.Near(spec) })
+	var specs []limit.Spec
+	for _, b := range all {
+		specs = append(specs, b.spec)
+	}
+	if i := limit.Nearest(specs, spec); i >= 0 {
+		return all[i]
+	}
+	return nil
+}
+
+// choose returns the bucket that spec uses, and its place. With store, it stores a new one that inherits units.
+func (k *modelKey) choose(spec limit.Spec, store bool, now int64) (b *modelBucket, place int) {
+	if b = k.nearest(spec, now); b != nil {
+		return b, slices.Index(k[:], b)
+	}
+	b = &modelBucket{spec: spec, seen: now}
+	for _, other := range k.all() {
+		limit.Inherit(spec, &b.bucket, other.spec, &other.bucket, now)
+	}
+	if place = slices.Index(k[:], nil); place < 0 {
+		place = slices.IndexFunc(k[:], func(b *modelBucket) bool { return !b.used(now) })
+	}
+	if store && b.used(now) {
+		k[place] = b
+	} else if store {
+		k[place] = nil
+	}
+	return b, place
+}
+
+// pausedMS returns how long another bucket than own is still paused.
+func (k *modelKey) pausedMS(own *modelBucket, now int64) (ms int64) {
+	for _, other := range k.all() {
+		if other != own && other.bucket.Paused(now) {
+			ms = max(ms, (other.bucket.Pause.End-now+999_999)/1e6)
+		}
+	}
+	return ms
+}
+
+// charged stores b in its place after a charge.
+func (m *model) charged(k *modelKey, b *modelBucket, place int, spec limit.Spec, now int64) {
+	for _, other := range k.all() {
+		other.seen = min(other.seen, now-16)
+	}
+	m.charges++
+	b.spec, b.seen, b.charge, k[place] = spec, now, m.charges, b
 }
 
 func (m *model) decide(key string, spec limit.Spec, req limit.Request, now int64) limit.Decision {
-	b := m.keys[key]
-	if b == nil {
-		b = &modelBucket{spec: spec}
-	}
+	k := m.key(key)
+	b, place := k.choose(spec, req.Charges(), now)
+	pausedMS := k.pausedMS(b, now)
+	req.Peek = req.Peek || pausedMS > 0
 	d, changed := limit.DecideSince(b.spec, spec, &b.bucket, b.seen&^15, now, req)
-	if changed {
-		b.spec, b.seen = spec, now
-		m.keys[key] = b
+	switch {
+	case changed:
+		m.charged(k, b, place, spec, now)
+	case pausedMS > 0 && req.Cost == 0:
+		d.Remaining = 0
+	case pausedMS > 0:
+		if d.Allowed > 0 {
+			unchanged, _ := limit.DecideSince(b.spec, spec, &b.bucket, b.seen&^15, now, limit.Request{})
+			d.WaitMS, d.ResetMS = 0, unchanged.ResetMS
+		}
+		if d.WaitMS >= 0 {
+			d.WaitMS = max(d.WaitMS, pausedMS)
+		}
+		d.Allowed, d.Remaining, d.ResetMS = 0, 0, max(d.ResetMS, pausedMS)
 	}
 	return d
 }
 
-// used returns key's bucket, or nil if it is missing or full.
-func (m *model) used(key string, now int64) *modelBucket {
-	b := m.keys[key]
-	if b == nil || limit.FullIn(b.spec, &b.bucket, now) == 0 {
-		return nil
-	}
-	return b
+// byLastCharge returns key's buckets, beginning with the one that was charged last.
+func (m *model) byLastCharge(key string) []*modelBucket {
+	return slices.SortedStableFunc(slices.Values(m.key(key).all()), func(a, b *modelBucket) int {
+		if a.charge == 0 && b.charge == 0 {
+			return int(b.seen&^15 - a.seen&^15)
+		}
+		return b.charge - a.charge
+	})
 }
 
-// sweep deletes the buckets that Store.Sweep would delete in the given slots. This affects results
-// only if the clock goes back afterwards.
+// used is byLastCharge without the full buckets.
+func (m *model) used(key string, now int64) []*modelBucket {
+	return slices.DeleteFunc(m.byLastCharge(key), func(b *modelBucket) bool { return !b.used(now) })
+}
+
+// sweep deletes the buckets that Store.Sweep would delete in the given slots.
 func (m *model) sweep(first, slots uint64, idle, now int64) {
-	for key, b := range m.keys {
-		e := entry{counts: counts{chargedStep: steps(b.seen)}}
+	for key, k := range m.keys {
 		inRange := (uint64(Slot([]byte(key)))-first)%Slots < slots
-		if inRange && e.idle(now) > idle && m.used(key, now) == nil {
-			delete(m.keys, key)
+		for i, b := range k {
+			if b != nil && inRange && now-b.seen&^15 > idle && !b.used(now) {
+				k[i] = nil
+			}
 		}
 	}
 }
 
-func (m *model) names(now int64) map[string]bool {
-	names := map[string]bool{}
+// names returns how often a scan visits each key.
+func (m *model) names(now int64) map[string]int {
+	names := map[string]int{}
 	for key := range m.keys {
-		if m.used(key, now) != nil {
-			names[key] = true
+		if len(m.used(key, now)) > 0 {
+			names[key] = 1
 		}
 	}
 	return names
@@ -93,9 +184,13 @@ func modelSpecs() []limit.Spec {
 
 // A store gives the same results as the reference model for any sequence of operations.
 func TestModel(t *testing.T) {
-	specs := modelSpecs()
 	rapid.Check(t, func(t *rapid.T) {
-		m := &model{keys: map[string]*modelBucket{}, forward: rapid.Bool().Draw(t, "forward")}
+		m := &model{keys: map[string]*modelKey{}, forward: rapid.Bool().Draw(t, "forward"), several: rapid.Bool().Draw(t, "several")}
+		higher, near := limit.Spec{Limit: 30, Window: 20 * second, Burst: 30}, limit.Spec{Limit: 9, Window: 25 * second, Burst: 4}
+		specs, keys := append(modelSpecs(), higher, near), 1
+		if !m.several {
+			specs, keys = slices.DeleteFunc(specs, func(s limit.Spec) bool { return !s.Near(near) }), 5
+		}
 		s, err := New(Config{
 			Hash: rapid.SampledFrom(hashes()).Draw(t, "hash"),
 			Rand: testRand(rapid.Uint64().Draw(t, "seed")),
@@ -110,12 +205,12 @@ func TestModel(t *testing.T) {
 			}
 		}
 		key := func(t *rapid.T) string {
-			return fmt.Sprintf("{%d}%d", rapid.IntRange(0, 2).Draw(t, "tag"), rapid.IntRange(0, 5).Draw(t, "key"))
+			return fmt.Sprintf("{%d}%d", rapid.IntRange(0, 2).Draw(t, "tag"), rapid.IntRange(0, keys).Draw(t, "key"))
 		}
 		sweep := func(slots int) {
 			first := s.sweepNext.Load()
 			s.Sweep(now, slots)
-			if !m.forward {
+			if !m.forward || m.several {
 				m.sweep(first, uint64(slots), s.sweepIdle.Load(), now)
 			}
 		}
@@ -123,8 +218,8 @@ func TestModel(t *testing.T) {
 			"decide": func(t *rapid.T) {
 				key := key(t)
 				spec := rapid.SampledFrom(specs).Draw(t, "spec")
-				if b := m.keys[key]; b != nil && rapid.IntRange(0, 3).Draw(t, "same spec") > 0 {
-					spec = b.spec
+				if all := m.byLastCharge(key); len(all) > 0 && rapid.Bool().Draw(t, "same spec") {
+					spec = all[0].spec
 				}
 				req := limit.Request{Cost: rapid.Int64Range(0, 7).Draw(t, "cost"), Peek: rapid.IntRange(0, 4).Draw(t, "peek") == 0}
 				req.AtMost = req.Cost > 0 && rapid.Bool().Draw(t, "atmost")
@@ -140,14 +235,12 @@ func TestModel(t *testing.T) {
 				if spec.CheckPause(length) != nil {
 					return
 				}
-				if m.keys[key] == nil {
-					m.keys[key] = &modelBucket{spec: spec}
-				}
-				b := m.keys[key]
+				b, place := m.key(key).choose(spec, true, now)
 				next := limit.SpecForPause(b.spec, spec, &b.bucket, now, length)
 				want := limit.Pause(b.spec, next, &b.bucket, now, length)
-				want.Limit = spec.Burst
-				b.spec, b.seen = next, now
+				pausedMS := m.key(key).pausedMS(b, now)
+				want.Limit, want.WaitMS, want.ResetMS = spec.Burst, max(want.WaitMS, pausedMS), max(want.ResetMS, pausedMS)
+				m.charged(m.key(key), b, place, next, now)
 				got, err := s.Pause([]byte(key), spec, length, now)
 				same("pause of "+key, []any{want, nil}, []any{got, err})
 			},
@@ -155,46 +248,53 @@ func TestModel(t *testing.T) {
 				key, n := key(t), rapid.Int64Range(0, 7).Draw(t, "n")
 				var want, remaining int64
 				var wantErr error
-				b := m.used(key, now)
-				if b != nil {
+				refund := func() (int64, int64, bool, error) { return s.Refund([]byte(key), n, now) }
+				b := append(m.byLastCharge(key), nil)[0]
+				if rapid.Bool().Draw(t, "names a limit") {
+					spec := rapid.SampledFrom(specs).Draw(t, "spec")
+					b = m.key(key).nearest(spec, now)
+					refund = func() (int64, int64, bool, error) { return s.RefundLimit([]byte(key), spec, n, now) }
+				}
+				wantFound := b.used(now)
+				if wantFound {
 					want, remaining, wantErr = limit.Refund(b.spec, &b.bucket, now, n)
 				}
 				if wantErr != nil {
 					remaining = 0
 				}
-				got, left, found, err := s.Refund([]byte(key), n, now)
-				same("refund of "+key, []any{want, remaining, b != nil, wantErr != nil}, []any{got, left, found, err != nil})
+				got, left, found, err := refund()
+				same("refund of "+key, []any{want, remaining, wantFound, wantErr != nil}, []any{got, left, found, err != nil})
 			},
 			"reset": func(t *rapid.T) {
 				key := key(t)
-				want := m.used(key, now) != nil
+				want := len(m.used(key, now)) > 0
 				delete(m.keys, key)
 				same("reset of "+key, want, s.Reset([]byte(key), now))
 			},
 			"inspect": func(t *rapid.T) {
 				key := key(t)
-				info, found := s.Inspect([]byte(key), now)
-				ns, ok := s.FullIn([]byte(key), now)
-				b := m.used(key, now)
-				same("found "+key, []bool{b != nil, b != nil}, []bool{found, ok})
-				if b == nil {
-					return
+				got, want := s.InspectAll([]byte(key), now), m.used(key, now)
+				same("buckets of "+key, len(want), len(got))
+				var longest int64
+				for i, b := range want {
+					fullIn := limit.FullIn(b.spec, &b.bucket, now)
+					longest = max(longest, fullIn)
+					same("spec of "+key, b.spec, got[i].Spec)
+					same("remaining of "+key, limit.Remaining(b.spec, &b.bucket, now), got[i].Remaining)
+					same("reset of "+key, (fullIn+999_999)/1_000_000, got[i].ResetMS)
 				}
-				fullIn := limit.FullIn(b.spec, &b.bucket, now)
-				same("full in of "+key, fullIn, ns)
-				same("spec of "+key, b.spec, info.Spec)
-				same("remaining of "+key, limit.Remaining(b.spec, &b.bucket, now), info.Remaining)
-				same("reset of "+key, (fullIn+999_999)/1_000_000, info.ResetMS)
+				ns, ok := s.FullIn([]byte(key), now)
+				same("full in of "+key, []any{longest, longest > 0}, []any{ns, ok})
 			},
 			"names": func(t *rapid.T) {
 				want := m.names(now)
-				got, inSlots := map[string]bool{}, map[string]bool{}
+				got, inSlots := map[string]int{}, map[string]int{}
 				count := rapid.IntRange(1, 5).Draw(t, "count")
 				for cursor, first := uint64(0), true; cursor != 0 || first; first = false {
-					cursor = s.Scan(cursor, count, now, func(k []byte) { got[string(k)] = true })
+					cursor = s.Scan(cursor, count, now, func(k []byte) { got[string(k)]++ })
 				}
 				for _, tag := range []string{"0", "1", "2"} {
-					s.KeysInSlot(Slot([]byte(tag)), 100, now, func(k []byte) { inSlots[string(k)] = true })
+					s.KeysInSlot(Slot([]byte(tag)), 100, now, func(k []byte) { inSlots[string(k)]++ })
 				}
 				same("scan", want, got)
 				same("keys in slots", want, inSlots)

@@ -2,7 +2,8 @@ package state
 
 import "github.com/rlserver/rlserver/limit"
 
-// Pause applies limit.Pause to key's bucket, which it creates if necessary. The only error is ErrNoRoom.
+// Pause applies limit.Pause to key's bucket for spec, which it creates if necessary. Until the pause ends, the key's
+// other buckets deny new requests too. The only error is ErrNoRoom.
 func (by *caller) Pause(key []byte, spec limit.Spec, length, now int64) (d limit.Decision, err error) {
 	s := by.store
 	q := decideArgs{change: change{address: s.locate(key), spec: spec, now: now}, holder: by.holder}
@@ -24,7 +25,7 @@ func (by *caller) Pause(key []byte, spec limit.Spec, length, now int64) (d limit
 func (s *Store) pause(q *decideArgs, length, reserved int64, d *limit.Decision) bool {
 	q.slot.lockFor(q.holder)
 	defer q.slot.mu.Unlock()
-	e := q.slot.find(&q.address)
+	e := s.choose(&q.change, q.siblings(nil), true)
 	if e == nil && reserved == 0 || s.lacksRoom(e, q) {
 		s.memory.adjust(-reserved)
 		return false
@@ -34,9 +35,11 @@ func (s *Store) pause(q *decideArgs, length, reserved int64, d *limit.Decision) 
 		stored = *s.specs.at(e.bits)
 		q.spec = limit.SpecForPause(stored, asked, new(q.slot.bucket(e)), q.now, length)
 	}
+	q.ageSiblings(e)
+	otherPauseMS := (q.pauseBeside(e) - q.now + 1e6 - 1) / 1e6
 	grown := s.apply(&q.change, e, func() bool {
 		*d = limit.Pause(stored, q.spec, &q.bucket, q.now, length)
-		d.Limit = asked.Burst
+		d.Limit, d.WaitMS, d.ResetMS = asked.Burst, max(d.WaitMS, otherPauseMS), max(d.ResetMS, otherPauseMS)
 		return true
 	})
 	s.memory.adjust(grown - reserved)

@@ -32,7 +32,7 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 			d.WaitMS = min(d.WaitMS, account.ReservedWaitMS)
 		} else if p.startsPenalty() {
 			s.write(&q, newPenalty(p.penalty, d.WaitMS, p.now))
-			e, t.penalized = q.slot.find(&q), true
+			e, t.stored = q.slot.find(&q), true
 		}
 	}
 	if e == nil {
@@ -43,6 +43,11 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 		p.penaltyEnded = true
 		return
 	}
+	s.withhold(p, d, left)
+}
+
+// withhold turns d, the result of a peek at p's bucket, into a denial for at least left nanoseconds.
+func (s *Store) withhold(p *part, d *limit.Decision, left int64) {
 	if d.Allowed > 0 {
 		// The times in d assume that the request is charged.
 		d.WaitMS, d.ResetMS = 0, s.peek(p.entry, &p.decideArgs, limit.Request{}).ResetMS

@@ -99,7 +99,7 @@ func (s *Store) keepsTerms(c *change, e *entry) bool {
 func (s *Store) specAfter(c *change, e *entry) specKey {
 	var terms account.Terms
 	switch sameWindow := c.bucket.A == e.a; {
-	case c.kind == keyKind || !policy.KeepsPrevious(c.spec) || c.adjusts && !sameWindow:
+	case c.kind.ofKey() || !policy.KeepsPrevious(c.spec) || c.adjusts && !sameWindow:
 		return specKey{spec: c.spec}
 	case c.adjusts:
 		terms = s.specs.terms(e.bits).Within(c.bucket.B)

@@ -69,7 +69,7 @@ func (s *Store) PeekCopy(ask *Ask, ofPolicy bool, req limit.Request, now int64) 
 
 // RefundPolicy is like Refund, for a policy bucket.
 func (by *caller) RefundPolicy(slot uint16, key []byte, n, now int64) (refunded, remaining int64, found bool, err error) {
-	return by.store.refund(by.holder, by.store.locatePolicy(slot, key), n, now)
+	return by.store.refund(by.holder, by.store.locatePolicy(slot, key), nil, n, now)
 }
 
 // ResetPolicy is like Reset, for a policy bucket. It also ends the bucket's penalty.
@@ -79,7 +79,7 @@ func (by *caller) ResetPolicy(ask Ask, now int64) bool {
 
 // InspectPolicy is like Inspect, for a policy bucket.
 func (by *caller) InspectPolicy(slot uint16, key []byte, now int64) (Info, bool) {
-	return by.store.inspect(by.holder, by.store.locatePolicy(slot, key), now)
+	return firstOf(by.store.inspect(by.holder, by.store.locatePolicy(slot, key), now))
 }
 
 // Lose records that the slot may have lost data at the given time, in Unix nanoseconds. All its

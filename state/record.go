@@ -11,7 +11,7 @@ import (
 // owner. Its times are Unix nanoseconds on the local clock.
 type Record struct {
 	Key    []byte
-	Policy bool // the bucket belongs to a policy, not to an RL.ALLOW key
+	Policy bool // Key is in the namespace of policies, as that of all but an RL.ALLOW key's first bucket
 	Strict bool // the bucket is protected from eviction and emptied after a data loss
 	Spec   limit.Spec
 	Bucket limit.Bucket   // may omit ended request IDs that earlier records had; Install merges them
@@ -301,7 +301,7 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 	q.address, q.now, q.spec, q.strict = at, now, r.Spec, r.Strict
 	q.bucket, q.fullIn = r.Bucket, limit.FullIn(r.Spec, &r.Bucket, now)
 	remained, grown := r.Spec.Capacity(), int64(0)
-	e := sl.find(&at)
+	e := sl.find(&q.address)
 	if e == nil {
 		if len(sl.deleted) > 0 { // the source may yet read a deletion of this key, so the record must follow that
 			collectors = s.collect

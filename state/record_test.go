@@ -416,8 +416,8 @@ func TestInstallReportsUnits(t *testing.T) {
 		{second / 5, spec, 1, 1},   // both stores have refilled 2 units
 		{100 * second, spec, 0, 0}, // a cost of 0 produces no record
 		{0, spec, 2, 2},
-		{0, limit.Spec{Limit: 5, Window: second, Burst: 5}, 1, 1},   // lower limit; the 2 used units are not new
-		{0, limit.Spec{Limit: 50, Window: second, Burst: 50}, 1, 1}, // higher limit; the 3 used units are not new
+		{0, limit.Spec{Limit: 6, Window: second, Burst: 6}, 1, 1},   // lower limit; the 2 used units are not new
+		{0, limit.Spec{Limit: 11, Window: second, Burst: 11}, 1, 1}, // higher limit; the 3 used units are not new
 	} {
 		now += row.after
 		mustDecide(t, s, "a", row.spec, take(row.cost), now)

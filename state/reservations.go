@@ -17,7 +17,6 @@ func (s *Store) decideID(q *decideArgs, d *limit.Decision) error {
 		s.memory.adjust(grown - reserved)
 		return err
 	}
-	s.watchLimit(e, q)
 	q.slot.mu.Unlock()
 	return s.decideAlone(q, d)
 }
@@ -32,10 +31,13 @@ func (s *Store) decideAlone(q *decideArgs, d *limit.Decision) error {
 }
 
 // reserveID reserves the memory that storing q's request ID can add to e. ok is true only in the
-// usual case: e has q's spec, is no sliding log, and has an ID table within its limits; the slot has
+// usual case: e has q's spec and no sibling, is no sliding log, and has an ID table within its limits; the slot has
 // no charges recorded for GiveBack; and the bytes are available without eviction.
 func (s *Store) reserveID(e *entry, q *decideArgs) (bytes int64, ok bool) {
-	if e == nil || q.slot.takes != nil || q.spec.Algorithm == limit.SlidingLog || *s.specs.at(e.bits) != q.spec {
+	if e == nil || e.bits&siblingFlag != 0 || *s.specs.at(e.bits) != q.spec {
+		return 0, false
+	}
+	if q.slot.takes != nil || q.spec.Algorithm == limit.SlidingLog {
 		return 0, false
 	}
 	ids := q.slot.extra(e).reservations()

@@ -31,7 +31,7 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (out
 	at.slot.lockFor(nil)
 	defer at.slot.mu.Unlock()
 	s.followUndo(&at, 0, now)
-	a := s.load(&at, now)
+	a := s.load(new(s.locateLimit(&at, &r.Spec, now)), now)
 	result := a.Restore(r.count(), o.Force)
 	switch {
 	case o.DryRun:

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/rlserver/rlserver/limit"
 )
@@ -36,8 +37,16 @@ func (s *Store) Scan(cursor uint64, count int, now int64, visit func(key []byte)
 
 // visitKeys is scanSlot for up to about n keys that are not full.
 func (s *Store) visitKeys(sl *slot, pos uint64, n int, now int64, visit func([]byte)) (next uint64, more bool, examined int) {
-	isUsed := func(e *entry) ([]byte, bool) { return e.key(), s.fullIn(sl, e, now) > 0 }
-	return s.scanSlot(sl, false, pos, min(n, walkBatch), isUsed, func(key []byte, _ limit.Spec) { visit(key) })
+	isUsed := func(e *entry) bool { return s.fullIn(sl, e, now) > 0 }
+	standsForKey := func(e *entry) ([]byte, bool) { // the first of its used buckets does
+		key := e.kind().trim(e.key())
+		if e.bits&siblingFlag == 0 || !isUsed(e) {
+			return key, isUsed(e)
+		}
+		all := sl.siblings(s.hash(key), key, nil)
+		return key, e == all[slices.IndexFunc(all, isUsed)]
+	}
+	return s.scanSlot(sl, false, pos, min(n, walkBatch), standsForKey, func(key []byte, _ limit.Spec) { visit(key) })
 }
 
 // CountInSlot returns the number of RL.ALLOW keys in a slot, including full buckets that have not
@@ -104,7 +113,7 @@ func (s *Store) scanSlot(
 	defer s.putBatch(b)
 	b.reset(sl)
 	next, more = sl.walk(pos, n, func(_ uint64, e *entry) {
-		if examined++; e.policy() != policies {
+		if examined++; e.kind().ofKey() == policies {
 			return
 		}
 		if key, ok := match(e); ok {

@@ -70,7 +70,7 @@ func TestCompaction(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	specs := modelSpecs()
 	s, mirror := newStore(t, func(c *Config) { c.Collect = ForDisk }), newStore(t)
-	m := &model{keys: map[string]*modelBucket{}}
+	m := &model{keys: map[string]*modelKey{}}
 	slot := Slot([]byte("tag"))
 	sl := &s.slots[slot]
 	for round := range 12 {
@@ -81,7 +81,7 @@ func TestCompaction(t *testing.T) {
 			if r.IntN(10) < resets {
 				s.Reset([]byte(key), start)
 				delete(m.keys, key)
-			} else if spec := specs[n%len(specs)]; spec.Algorithm != limit.Concurrency {
+			} else if spec := specs[(n+r.IntN(2))%len(specs)]; spec.Algorithm != limit.Concurrency {
 				if got, want := mustDecide(t, s, key, spec, take(1), start), m.decide(key, spec, take(1), start); got != want {
 					t.Fatalf("%s: %+v, want %+v", key, got, want)
 				}

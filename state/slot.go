@@ -41,7 +41,7 @@ type slot struct {
 	slab
 
 	keys     int32     // number of entries, including policy buckets
-	policies int32     // number of policy buckets
+	policies int32     // number of entries, less one for each RL.ALLOW key
 	lossAt   int64     // time of the last possible data loss in Unix nanoseconds, or 0
 	takes    *takeList // may be nil
 	tree     btree.Map[item, struct{}]
@@ -86,6 +86,8 @@ func (sl *slot) search(at *address) (found *entry) {
 		if e := sl.at(it.number()); e.matches(at) {
 			found = e
 			sl.cache.put(it)
+		} else {
+			at.crowded = true
 		}
 		return found == nil
 	})
@@ -99,9 +101,6 @@ func (sl *slot) insert(at *address) *entry {
 	sl.tree.Set(it, struct{}{})
 	sl.cache.put(it)
 	sl.keys++
-	if at.kind != keyKind {
-		sl.policies++
-	}
 	sl.peak = max(sl.peak, uint16(min(sl.keys, maxPeak)))
 	sl.fitCache()
 	return e
@@ -113,9 +112,6 @@ func (sl *slot) remove(h uint64, e *entry) {
 	sl.tree.Delete(it)
 	sl.cache.drop(it)
 	sl.keys--
-	if e.policy() {
-		sl.policies--
-	}
 	sl.release(e)
 	sl.fitCache()
 	sl.shrinkTree()

@@ -79,7 +79,7 @@ func TestPeeksChangeNothing(t *testing.T) {
 	mustDecide(t, s, "used", perMinute, take(60), start)
 	want, _ := s.Inspect([]byte("used"), start+30*second)
 	stats := s.Stats()
-	other := limit.Spec{Limit: 50, Window: 60 * second, Burst: 50, Algorithm: limit.SlidingLog}
+	other := limit.Spec{Limit: 60, Window: 60 * second, Burst: 60, Algorithm: limit.SlidingLog}
 	for _, spec := range []limit.Spec{perMinute, other} {
 		for _, req := range []limit.Request{{}, {Cost: 1, Peek: true}, {Cost: 91}} {
 			mustDecide(t, s, "used", spec, req, start+30*second)
@@ -261,7 +261,7 @@ func TestCollidingHashes(t *testing.T) {
 // An allowed request with a new spec converts the bucket and keeps its used units.
 func TestSpecChanges(t *testing.T) {
 	s := newStore(t)
-	wider := limit.Spec{Limit: 200, Window: 60 * second, Burst: 200}
+	wider := limit.Spec{Limit: 199, Window: 60 * second, Burst: 200}
 	log := limit.Spec{Limit: 200, Window: 60 * second, Burst: 200, Algorithm: limit.SlidingLog}
 	for i, step := range []struct {
 		spec        limit.Spec

@@ -112,12 +112,16 @@ func (a *Account) resetSince(b *Bucket, c *Count) uint64 {
 	return max(versionOf(b.Mark, end), versionOf(a.Flush, end))
 }
 
-// MergeMark repeats a reset that only a returning copy knows of, on the units that came back before it.
-func (a *Account) MergeMark(mark *Count) {
-	if b := a.Own(); isNewer(mark, b.Mark) {
+// MergeMark repeats a reset that only a returning copy knows of, on the units that came back before it. If it
+// reports that the reset is new, the caller must call RepeatReset for the other buckets of an RL.ALLOW key.
+func (a *Account) MergeMark(mark *Count) (isNew bool) {
+	b := a.Own()
+	isNew = isNewer(mark, b.Mark)
+	if isNew {
 		a.RepeatReset(mark)
 		b.Mark = a.arrived(mark, Plain)
 	}
+	return isNew
 }
 
 // MergeFlush takes the mark of a flush from a returning copy. If it reports that the flush is new, the caller must call

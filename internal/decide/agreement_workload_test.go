@@ -373,7 +373,7 @@ func hitsCall(ctx context.Context, name string, charge chargeMethod, hits []deci
 func refundCall(ctx context.Context, r request) call {
 	return call{r.String(), func(e *memcluster.Node) string {
 		if r.policy == "" {
-			refunded, err := e.Refund(ctx, []byte(r.key), r.cost)
+			refunded, err := e.Refund(ctx, []byte(r.key), limit.Spec{}, r.cost)
 			return describeRefund(refunded, err)
 		}
 		refunded, err := e.RefundPolicy(ctx, r.policy, r.about(), r.cost)

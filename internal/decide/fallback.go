@@ -73,7 +73,7 @@ func (e *Engine) fallback(k *check, i int, req limit.Request, now int64, cause e
 		if req.End && (mode == policy.OnErrorDefault || mode == policy.OnErrorLocal) {
 			// An earlier fallback may have made the reservation in the local bucket, so end it
 			// there. The client gets err whatever the result is.
-			_, _ = e.cfg.Forwarding.FallbackKeys.Decide(bucket.Key, shareOf(bucket.Spec, e.cfg.Forwarding.Nodes()), req, now)
+			_, _ = e.decideShare(k, i, shareOf(bucket.Spec, e.cfg.Forwarding.Nodes()), req, now)
 		}
 		return limit.Decision{}, err
 	}
@@ -102,7 +102,7 @@ func (e *Engine) fallback(k *check, i int, req limit.Request, now int64, cause e
 		// owner has the whole limit and may allow it later.
 		return denied, nil
 	}
-	d, err := e.cfg.Forwarding.FallbackKeys.Decide(bucket.Key, share, req, now)
+	d, err := e.decideShare(k, i, share, req, now)
 	if share.Algorithm == limit.TokenBucket { // a queue or a lease really lasts until its reset
 		d.ResetMS = min(d.ResetMS, shareWaitMS)
 	}
@@ -111,6 +111,17 @@ func (e *Engine) fallback(k *check, i int, req limit.Request, now int64, cause e
 		d.ResetMS = max(d.ResetMS, d.WaitMS)
 	}
 	return d, err
+}
+
+// decideShare decides req on this node's share of k's bucket i. A policy's share is one bucket, however its limit changes.
+func (e *Engine) decideShare(k *check, i int, share limit.Spec, req limit.Request, now int64) (limit.Decision, error) {
+	store, bucket := e.cfg.Forwarding.FallbackKeys, &k.buckets[i]
+	if k.keyed {
+		return store.Decide(bucket.Key, share, req, now)
+	}
+	var out [1]limit.Decision
+	_, err := store.DecideAll([]policy.Ask{{Slot: bucket.Slot, Key: bucket.Key, Spec: share}}, req, now, out[:])
+	return out[0], err
 }
 
 // withCapacity returns spec for only the units that remain. A token or leaky bucket keeps its rate.

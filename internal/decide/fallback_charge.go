@@ -96,7 +96,11 @@ func (e *Engine) finishCharge(c charge, sent int64, err error) {
 	case err == nil:
 		e.countUnits(UnitsCharged, c.units, sent)
 		// This node's copy has the units now. They must not also count against its share of the rest.
-		if f := e.cfg.Forwarding; f.hasCopy(c.slot) {
+		switch f := e.cfg.Forwarding; {
+		case !f.hasCopy(c.slot):
+		case c.units.Policy:
+			f.FallbackKeys.ResetPolicy(state.Ask{Slot: c.slot, Key: c.units.Key}, e.cfg.Clock())
+		default:
 			f.FallbackKeys.Reset(c.units.Key, e.cfg.Clock())
 		}
 	case owner.CodeOf(err) == owner.NoRoom:

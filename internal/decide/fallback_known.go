@@ -88,7 +88,9 @@ func (r *ownerRequest) rememberDenials() {
 		case d.Allowed == 0 && d.WaitMS > denialTime/millisecond && bucket.Spec.Algorithm != limit.Concurrency:
 			r.e.rememberDenial(r.remoteBucket(i), !r.keyed, r.req, *d, r.sent)
 		case d.Allowed > 0 && r.e.lastDenials.rows.Load() > 0 && (d.Remaining > 0 || bucket.Request(r.req).Cost > 0):
-			r.e.lastDenials.delete(bucket.Slot, bucket.Key)
+			r.e.lastDenials.visit(bucket.Slot, bucket.Key, func(last *row[denial]) bool {
+				return !r.keyed || last.value.ref.Spec.Near(bucket.Spec) // or else it is of another bucket of the key
+			})
 		}
 	}
 }

@@ -69,6 +69,24 @@ func (u *unpaid) add(other unpaid, now int64) {
 	}
 }
 
+// indexIn returns the index of the units among all to which u is added, or -1. A key has units for each of its buckets.
+func (u *unpaid) indexIn(all []unpaid) int {
+	var indexes []int
+	var specs []limit.Spec
+	for i := range all {
+		if all[i].Policy == u.Policy && all[i].end == u.end {
+			indexes, specs = append(indexes, i), append(specs, all[i].Spec)
+		}
+	}
+	if u.Policy && len(indexes) > 0 {
+		return indexes[0]
+	}
+	if i := limit.Nearest(specs, u.Spec); i >= 0 {
+		return indexes[i]
+	}
+	return -1
+}
+
 // noteUnpaid records units that the fallback has allowed for k's bucket i at the given time, and that the owner
 // has certainly not charged.
 func (e *Engine) noteUnpaid(k *check, i int, units, allowedAt int64) {
@@ -87,7 +105,7 @@ func (e *Engine) addUnpaid(slot uint16, key []byte, u unpaid, now int64) {
 	customer := u.Policy && e.isCustomerQuota(key, u.Spec)
 	e.unpaid.put(slot, key, func(r *row[[]unpaid]) {
 		e.waive(r, now, func(old *unpaid) bool { return now >= old.until })
-		switch i := slices.IndexFunc(r.value, func(old unpaid) bool { return old.Policy == u.Policy && old.end == u.end }); {
+		switch i := u.indexIn(r.value); {
 		case i < 0:
 			r.value = append(r.value, u)
 		case r.value[i].Bucket.Log.Bytes() > maxUnpaidLog:

@@ -76,7 +76,8 @@ const (
 	InAllow Operation = 1 << iota
 	InCheck
 	InRefund
-	InUsage // only what a reading of usage has beyond a check
+	InUsage       // only what a reading of usage has beyond a check
+	InRefundLimit // what a refund has if it names one of a key's limits
 )
 
 // Place says where a command has a field, and whether a request needs it.
@@ -99,13 +100,13 @@ func makeFields() []Field {
 		{Word: "key", Name: "key", In: InAllow | InRefund, Place: Key, Min: 1, Text: client},
 		{Word: "client", Name: "client", In: InCheck, Place: Key, Min: 1, Text: client},
 		{
-			Word: "limit", Name: "limit", In: InAllow, Place: Required, Min: 1, Max: limit.MaxUnits,
+			Word: "limit", Name: "limit", In: InAllow | InRefundLimit, Place: Required, Min: 1, Max: limit.MaxUnits,
 			Number: func(r *Request) *int64 { return &r.Spec.Limit },
 			Help: "The bucket regains `limit` units in each `window`, and holds at most `burst` units. By default, " +
 				"`burst` equals `limit`.",
 		},
 		{
-			Word: "window", Name: "window", In: InAllow, Place: Required, Parse: parseWindow,
+			Word: "window", Name: "window", In: InAllow | InRefundLimit, Place: Required, Parse: parseWindow,
 			Help: "`window` is a duration such as 500ms, 1h30m or 1d, or a number of seconds. It must be 1ms to 366d, " +
 				"in whole milliseconds.",
 		},
@@ -194,7 +195,7 @@ func makeFields() []Field {
 		},
 		{
 			Word: "PAUSE", Name: "pause", In: InAllow, Value: "duration", Parse: parsePause,
-			Help: "PAUSE lets no new request for this key start for `duration`. The call itself charges nothing. " +
+			Help: "PAUSE lets no new request for this key start for `duration`, under any limit. The call itself charges nothing. " +
 				"Only RL.RESET ends a pause early. PAUSE needs the algorithm token-bucket or leaky-bucket. The " +
 				"only other option allowed with PAUSE is ALGO.",
 		},

@@ -12,7 +12,6 @@ import (
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/denylog"
-	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/state"
 )
 
@@ -83,9 +82,6 @@ func (n *Node) health() activity.Health {
 	h.Certificates = certificatesOf(n.cfg)
 	h.Recent.TimedOut = n.timedOutRequests()
 	h.AllPolicies = n.engine.CountsAllPolicies()
-	if key, specs, found := n.buckets.KeyWithTwoLimits(h.Now); found {
-		h.TwoLimits = &activity.TwoLimits{Key: key, Limits: [2]string{display.Spec(specs[0]), display.Spec(specs[1])}}
-	}
 	if n.persister == nil {
 		return h
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/snapshot"
+	"github.com/rlserver/rlserver/state"
 )
 
 // codec writes or reads the fields of a message, so that one function describes both directions.
@@ -102,6 +103,13 @@ func (c *codec) bucket(b *Bucket) {
 	if len(b.Ref.Key) == 0 {
 		c.bytes(&b.Name)
 	}
+}
+
+func (c *codec) info(info *state.Info) {
+	stored := policy.Ask{Spec: info.Spec}
+	c.spec(&stored)
+	info.Spec = stored.Spec
+	c.signed(&info.Remaining, &info.ResetMS, &info.IdleMS, &info.Bytes)
 }
 
 func (c *codec) decision(d *limit.Decision) {

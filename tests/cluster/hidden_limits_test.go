@@ -67,36 +67,3 @@ func TestHiddenLimitIsShownEverywhere(t *testing.T) {
 		expectOutput(t, all[1], "policies list", 0, "unused default 0 0 unknown", "Counts are missing from n3.")
 	})
 }
-
-func TestOneKeyWithTwoLimitsIsAFinding(t *testing.T) {
-	servertest.Simulate(t, func(t *testing.T) {
-		members := harness.BalancedNodes(t, withGateways(t)...)
-		gateway := startGateway(t, "g1", members[0])
-		// traffic sends the commands in turn, through different nodes, for ten seconds.
-		traffic := func(commands ...string) {
-			for i := range 10 {
-				for j, command := range commands {
-					[]*harness.Node{gateway, members[i%3]}[j%2].Do(t, command)
-				}
-				<-time.After(time.Second) // in simulated time
-			}
-		}
-
-		traffic("RL.ALLOW api 100 1m")
-		traffic("RL.ALLOW api 200 1m")
-		traffic("RL.ALLOW login:192.0.2.7 5 15m", "RL.ALLOW api:192.0.2.7 100 1m")
-		expectOutput(t, gateway, "status", 0, "Healthy.")
-
-		traffic("RL.ALLOW 192.0.2.7 5 15m", "RL.ALLOW 192.0.2.7 100 1m")
-		for _, n := range []*harness.Node{gateway, members[1]} {
-			expectOutput(t, n, "status", 1, `the key "192.0.2.7"`, "100 per 1m", "5 per 15m", "Do: Give each limit its own key")
-		}
-
-		traffic("RL.ALLOW api 200 1m", "RL.ALLOW api 300 1m") // a rolling deployment
-		for range 6 {
-			traffic("RL.ALLOW api 300 1m")
-		}
-		traffic()
-		expectOutput(t, gateway, "status", 0, "Healthy.")
-	})
-}

@@ -17,7 +17,7 @@ import (
 // parseBody reads the JSON object in c.body, which may have the given fields, into c.req. The
 // decoder refuses repeated names, invalid UTF-8 and lone surrogates, so two different keys
 // never become one.
-func (c *call) parseBody(fields decide.FieldSet) error {
+func (c *call) parseBody(fields, required decide.FieldSet) error {
 	c.req.Charge.Cost = 1
 	if input.HasMark(c.body.Bytes()) { // without one, the decoder of JSON checks the text
 		text, err := input.Decode(c.body.Bytes())
@@ -50,7 +50,7 @@ func (c *call) parseBody(fields decide.FieldSet) error {
 	if rest := bytes.Trim(c.decoder.UnreadBuffer(), " \t\r\n"); len(rest) > 0 {
 		return invalidf("the body must end after the object, got %s", decide.Quote([]byte(show(rest))))
 	}
-	if missing := (fields &^ c.given).At(decide.Key, decide.Required); missing != 0 {
+	if missing := required &^ c.given; missing != 0 {
 		return invalidf("missing field: %s", missing)
 	}
 	return nil

@@ -21,13 +21,14 @@ func (s *Server) jsonRoute(
 	command string, kind decide.Operation, run func(c *call, b []byte) ([]byte, error),
 ) func(*call, http.ResponseWriter, *http.Request) (int, error) {
 	fields := decide.FieldsOf(kind)
+	required := decide.FieldsOf(kind&^decide.InRefundLimit).At(decide.Key, decide.Required)
 	subject := fields.At(decide.Key).String()
 	return func(c *call, w http.ResponseWriter, r *http.Request) (int, error) {
 		user, err := s.receive(c, r, command)
 		if err != nil {
 			return 0, err
 		}
-		if err := c.parseBody(fields); err != nil {
+		if err := c.parseBody(fields, required); err != nil {
 			return 0, err
 		}
 		if err := c.checkQuery(r.URL.RawQuery); err != nil {
@@ -39,7 +40,7 @@ func (s *Server) jsonRoute(
 		if err := c.req.ApplyVisitor(); err != nil {
 			return 0, httpresult.WithFieldNames(err)
 		}
-		if kind != decide.InRefund && !c.req.Charge.End && !c.req.Pauses { // these matter even if nobody reads the reply
+		if kind&decide.InRefund == 0 && !c.req.Charge.End && !c.req.Pauses { // these matter even if nobody reads the reply
 			admit(r)
 		}
 		b, err := run(c, append(c.reply[:0], '{'))
@@ -93,13 +94,17 @@ func (s *Server) check(c *call, b []byte) ([]byte, error) {
 
 func (s *Server) refund(c *call, b []byte) (_ []byte, err error) {
 	var refunded *owner.Refund
-	switch options := c.given.At(decide.Option); {
+	switch options, named := c.given.At(decide.Option), c.req.Spec; {
+	case (named.Limit == 0) != (named.Window == 0):
+		err = invalidf("limit, window: give both or neither")
+	case named.Limit != 0 && c.req.Policy != nil:
+		err = invalidf("limit, window: not allowed together with policy")
 	case c.req.Policy != nil:
 		refunded, err = s.buckets.RefundPolicy(s.ctx, string(c.req.Policy), &c.req.About, c.req.Units)
 	case options != 0:
 		err = invalidf("%s: allowed only together with policy", options)
 	default:
-		refunded, err = s.buckets.Refund(s.ctx, c.req.About.Client, c.req.Units)
+		refunded, err = s.buckets.Refund(s.ctx, c.req.About.Client, named, c.req.Units)
 	}
 	if err != nil {
 		return nil, err

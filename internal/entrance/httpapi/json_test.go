@@ -30,6 +30,7 @@ func TestReplies(t *testing.T) {
 		{"allow", tenPerSecond + `}`, `{"allowed":false,"granted":0,"limit":10,"remaining":0,"wait_ms":100,"reset_ms":1000}`},
 		{"refund", `{"key":"k","units":2}`, `{"refunded":2,"remaining":2}`},
 		{"allow", `{"key":"log","limit":3,"window":"1s","algo":"sliding-window-log"}`, `{"allowed":true,"granted":1,"limit":3,"remaining":2,`},
+		{"refund", `{"key":"k","units":2,"limit":1000,"window":"1s"}`, `{"refunded":0,"remaining":null}`},
 		{"refund", `{"key":"unknown","units":2}`, `{"refunded":0,"remaining":null}`},
 		{"allow", `{"key":"\ud83d\ude00","limit":1,"window":"1s","burst":5}`, `{"allowed":true,"granted":1,"limit":5,"remaining":4,`},
 		{"refund", `{"key":"😀","units":9}`, `{"refunded":1,"remaining":5}`},
@@ -102,7 +103,7 @@ func routeFields() map[string]decide.FieldSet {
 		"/v1/allow":  decide.FieldsOf(decide.InAllow),
 		"/v1/check":  decide.FieldsOf(decide.InCheck),
 		"/v1/usage":  decide.FieldsOf(decide.InCheck | decide.InUsage),
-		"/v1/refund": decide.FieldsOf(decide.InRefund),
+		"/v1/refund": decide.FieldsOf(decide.InRefund | decide.InRefundLimit),
 	}
 }
 
@@ -110,7 +111,7 @@ func routeFields() map[string]decide.FieldSet {
 func parsed(body string) string {
 	var c call
 	c.body.WriteString(body)
-	if err := c.parseBody(allFields()&^requiredFields() | requiredIn(body)); err != nil {
+	if err := c.parseBody(allFields()&^requiredFields()|requiredIn(body), requiredIn(body)); err != nil {
 		return "error: " + err.Error()
 	}
 	about := c.req.About
@@ -281,6 +282,8 @@ func badBodies() []badBody {
 		{"check", `{"client":"c","endpoint":"POST /chat","attrs":{"tokens":"END"}}`, `attrs tokens is the cost for policy "tokens" and must be an integer between 0 and 1000000000000, got "END"`},
 		{"check", `{"client":"c","endpoint":"POST /named","attrs":{"COST":"x"}}`, `attrs COST is the cost for policy "named"`},
 		{"refund", `{"key":"k","units":0}`, "units must be an integer between 1 and"},
+		{"refund", `{"key":"k","units":1,"limit":5}`, "limit, window: give both or neither"},
+		{"refund", `{"key":"k","units":1,"limit":5,"window":"1s","policy":"login"}`, "limit, window: not allowed together with policy"},
 		{"refund", `{"key":"k","units":1,"tier":"t"}`, "tier: allowed only together with policy"},
 		{"refund", `{"key":"` + long + `","units":1,"policy":"login"}`, "key must be 1 to 512 bytes"},
 		{"refund", `{"key":"k","units":1,"policy":"none"}`, `no policy is named "none"`},
@@ -327,7 +330,7 @@ func FuzzBody(f *testing.F) {
 			var want struct{ Key, Client any }
 			c.body.WriteString(body)
 			text, _ := input.Decode([]byte(body))
-			if c.parseBody(fields) != nil || json.Unmarshal(text, &want) != nil {
+			if c.parseBody(fields, 0) != nil || json.Unmarshal(text, &want) != nil {
 				t.Fatalf("%s: accepted, but cannot be read again", route)
 			}
 			var got any = string(c.req.About.Client)

@@ -404,6 +404,8 @@ components:
       properties:
         key: {$ref: "#/components/schemas/Key"}
         units: {type: integer, format: int64, minimum: 1, maximum: 1000000000000}
+        limit: {type: integer, format: int64, nullable: true, minimum: 1, maximum: 1000000000000, description: "With window, selects one of the key's buckets. Without them, the units go to the one that was charged last."}
+        window: {type: string, nullable: true, description: "As in an allow. It needs limit, and excludes policy."}
         policy: {type: string, nullable: true, description: "If given, key is a client of this policy. Only then are tier, endpoint, uri, alias, address, api_key and attrs allowed."}
         tier: {$ref: "#/components/schemas/Tier"}
         endpoint: {$ref: "#/components/schemas/Endpoint"}

@@ -19,6 +19,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
 
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/entrance/forwardauth"
 	"github.com/rlserver/rlserver/limit"
 )
@@ -74,7 +75,11 @@ func TestOpenAPIRequests(t *testing.T) {
 		media := doc.Paths.Value(path).Post.RequestBody.Value.Content.Get("application/json")
 		schema := media.Schema.Value
 		expectSameNames(t, path, keys(schema.Properties), strings.Split(fields.String(), ", "))
-		expectSameNames(t, path+", required", schema.Required, strings.Split((fields&requiredFields()).String(), ", "))
+		required := fields & requiredFields()
+		if path == "/v1/refund" {
+			required &^= decide.FieldsOf(decide.InRefundLimit)
+		}
+		expectSameNames(t, path+", required", schema.Required, strings.Split(required.String(), ", "))
 		for name := range schema.Properties {
 			text := map[string]string{"window": "1s", "pause": "1s", "algo": "sliding-log"}[name]
 			for _, value := range []any{nil, true, -1.0, 0.0, 1.0, 1.5, 1e12, 1e12 + 1, cmp.Or(text, "x"), []any{}, map[string]any{"a": "b"}, map[string]any{"a": 1.0}} {
@@ -86,7 +91,7 @@ func TestOpenAPIRequests(t *testing.T) {
 				var c call
 				_ = json.NewEncoder(&c.body).Encode(request)
 				request[name] = usualSpelling(schema.Properties[name].Value, value)
-				if described, served := schema.VisitJSON(request), c.parseBody(fields); (described == nil) != (served == nil) {
+				if described, served := schema.VisitJSON(request), c.parseBody(fields, required); (described == nil) != (served == nil) {
 					t.Errorf("%s with %s = %v: the description says %v, the server says %v", path, name, value, described, served)
 				}
 			}

@@ -94,7 +94,7 @@ func New(cfg Config) *Server {
 	s.routes = map[string]route{
 		"/v1/allow":        {"allow", post, s.jsonRoute(access.Allow, decide.InAllow, s.allow)},
 		"/v1/check":        {"check", post, s.jsonRoute(access.Check, decide.InCheck, s.check)},
-		"/v1/refund":       {"refund", post, s.jsonRoute(access.Refund, decide.InRefund, s.refund)},
+		"/v1/refund":       {"refund", post, s.jsonRoute(access.Refund, decide.InRefund|decide.InRefundLimit, s.refund)},
 		"/v1/usage":        {"usage", post, s.jsonRoute(access.Usage, decide.InCheck|decide.InUsage, s.usage)},
 		"/v1/forward-auth": {forwardAuthRoute, nil, s.forwardAuth},
 		"/v1/openapi.yaml": {otherRoute, get, serveOpenAPI},

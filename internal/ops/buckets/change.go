@@ -10,13 +10,13 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// Refund returns up to units to the bucket of key, as RL.REFUND does.
-func (s *Service) Refund(ctx context.Context, key []byte, units int64) (*owner.Refund, error) {
+// Refund returns up to units to a bucket of key, as RL.REFUND does. spec is zero, or has a valid limit and window.
+func (s *Service) Refund(ctx context.Context, key []byte, spec limit.Spec, units int64) (*owner.Refund, error) {
 	if err := decide.ValidateKey("key", key, s.cfg.MaxKey); err != nil {
 		s.engine.CountError(err)
 		return nil, err
 	}
-	return s.refund(ctx, owner.OfKey(key), units)
+	return s.refund(ctx, owner.OfLimit(key, spec), units)
 }
 
 // RefundPolicy is like Refund, for the bucket that the named policy charges for the request about.

@@ -39,7 +39,6 @@ type Health struct {
 	Separate    []string // where the node meets other clusters
 	GivenUpPast uint64   // the part of Risks.GivenUp that has been a finding for long enough
 
-	TwoLimits    *TwoLimits  // nil if no key has had two
 	Policies     []PolicyUse // the busiest first
 	AllPolicies  bool        // a policy that Policies lacks has not applied on this node
 	Restart      uint64      // the Raft log index of a restart; Policies lacks the earlier uses of older policies
@@ -52,12 +51,6 @@ type Health struct {
 type Certificate struct {
 	Flag string // that names its file
 	End  int64  // Unix seconds
-}
-
-// TwoLimits is a key of RL.ALLOW that was asked with two limits in turn within the last minute.
-type TwoLimits struct {
-	Key    string
-	Limits [2]string // in words
 }
 
 // Counters holds the events that a node's health depends on.

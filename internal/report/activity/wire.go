@@ -85,9 +85,6 @@ func fitHealth(all []Health, size int) []Health {
 		for _, m := range h.Mistakes {
 			size += len(m.Route) + len(m.Cause) + mistakeOverhead
 		}
-		if two := h.TwoLimits; two != nil {
-			size += len(two.Key) + len(two.Limits[0]) + len(two.Limits[1]) + topOverhead
-		}
 		for _, s := range h.Secrets {
 			size += s.size()
 		}
