@@ -34,7 +34,7 @@ func releasedConditions() []string {
 		"two ATTR address 192.0.2.2 ATTR plan two",
 		"tier-address TIER 192.0.2.5",
 
-		// Only the name decides between these.
+		// In 0.2.0, only the name decides between these.
 		"tie-a ATTR plan early",
 		"tie-b ATTR address 192.0.2.6",
 		"tie-c ATTR address 2001:db8:7::/64",
@@ -143,6 +143,7 @@ func conditionCases() []conditionCase {
 
 // writeConditions stores policies whose conditions 0.2.0 compares as text, and charges their buckets. The current
 // code must go on deciding as that release does, except that ranges and other spellings of an address match.
+// Where several policies now apply together, the script has their answer, and the stored counts are in [before].
 func writeConditions(w writer) {
 	w.t.Helper()
 	c := newProcesses(w.t, w.release, 1)
