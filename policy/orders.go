@@ -244,21 +244,29 @@ func (s *search) overlapping(c *combination, scope string, in span, role role) (
 // either they or c never apply as a result. They are sorted by precedence.
 func (s *search) twins(c *combination) (all []*combination) {
 	wanted := func(other *combination) bool { return other.rule.Name != c.rule.Name && c.isTwin(other) }
-	from := &combination{rule: c.rule, conditions: c.conditions, role: c.role, audience: c.audience}
-	same := func(other *combination) bool { return compareConditions(from, other) == 0 }
-	if c.rule.Mode == Enforce && c.role != rolePrice {
-		from.role = roleLimit
-		all = s.scan(all, s.byClient, from, same, wanted)
-		from.role = roleBlock
+	from := &combination{rule: c.rule, conditions: c.conditions, audience: c.audience}
+	roles, spans := []role{c.role}, []span{everything()}
+	if c.role <= roleBlock {
+		roles = []role{roleLimit, roleBlock}
 	}
-	return onePerPolicy(s.scan(all, s.byClient, from, same, wanted))
+	if c.stacks { // those of its own priority apply together with it
+		spans = []span{{to: c.level()}, {from: c.level() + lastKey, to: lastKey}}
+	}
+	for _, from.role = range roles {
+		for _, in := range spans {
+			from.sortKey = in.from
+			same := func(other *combination) bool { return compareConditions(from, other) == 0 && other.sortKey < in.to }
+			all = s.scan(all, s.byClient, from, same, wanted)
+		}
+	}
+	return onePerPolicy(all)
 }
 
-// isTwin reports whether c and other have the same conditions, and one of them never applies as a result.
+// isTwin reports whether c and other have the same conditions, and the one that takes precedence always matches too.
 func (c *combination) isTwin(other *combination) bool {
 	first, second := byPrecedence(c, other)
 	same := slices.CompareFunc(c.conditions, other.conditions, (*condition).compare) == 0
-	return same && first.replaces(second) && first.needsNoMoreThan(second)
+	return same && first.needsNoMoreThan(second)
 }
 
 // onePerPolicy sorts combinations by sort key, and keeps the first of each policy.

@@ -18,16 +18,20 @@ const maxDescribed = 20
 // Together says in a sentence for each enforced limit which others it replaces, and with which it applies together.
 // For a block, it says to which limits the block gives way.
 func Together(set []*Rule) (sentences []string) {
-	v := new(View).Set(set...)
-	s, described := newSearch(v.orders, baseCompared), 0
+	set = slices.DeleteFunc(slices.Clone(set), func(r *Rule) bool { return r.role() > roleBlock })
+	s := newSearch(newOrders(), baseCompared)
+	var scopes []string
 	for _, r := range set {
-		if r.Mode != Enforce || !r.takesScope() {
-			continue
+		s.add(slices.Collect(r.combinations()))
+		if !slices.Contains(scopes, r.Scope) {
+			scopes = append(scopes, r.Scope)
 		}
-		if described++; described > maxDescribed || s.exhausted() {
+	}
+	for i, r := range set {
+		if i == maxDescribed || s.exhausted() {
 			return append(sentences, fmt.Sprintf("For the policies from %s on, ask rlserver explain.", r.Name))
 		}
-		if sentence := s.describe(r, v.scopes()); sentence != "" {
+		if sentence := s.describe(r, scopes); sentence != "" {
 			sentences = append(sentences, sentence)
 		}
 	}
@@ -121,10 +125,10 @@ func (s *search) tighterWarnings(c *combination) []Warning {
 		}
 		return other, c
 	}
-	in := c.above()
+	in := span{from: c.level(), to: c.level() + generalRank}
 	switch {
 	case c.isForCustomers():
-		in.from, in.to = c.level()+generalRank, c.level()+lastKey
+		in = span{from: in.to, to: c.level() + lastKey}
 	case !c.isGeneral() || s.tighter[c.rule]:
 		return nil
 	}
