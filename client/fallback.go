@@ -89,8 +89,11 @@ func (c *Client) fallbackFor(q *decisionKey, opts callOptions) (cachedPolicy, Fa
 	return policy, cmp.Or(opts.fallback, policy.fallback, c.options.Fallback)
 }
 
-// maxLocalBuckets limits the buckets of the Local fallback, to about 20 MB of memory.
-const maxLocalBuckets = 1 << 16
+// maxLocalKeys limits the keys of the Local fallback, to about 25 MB of memory with one limit each.
+const maxLocalKeys = 1 << 16
+
+// unitRounding keeps times that were rounded to nanoseconds from making a count of units wrong by one.
+const unitRounding = 1e-6
 
 // localLimiter implements the Local fallback with in-process token buckets. Each bucket starts full
 // and enforces the limit divided by the fleet size.
@@ -98,11 +101,8 @@ const maxLocalBuckets = 1 << 16
 type localLimiter struct {
 	fleetSize int64
 
-	mu     sync.Mutex
-	fullAt map[decisionKey]time.Duration // Client.now at which each bucket is full again
-	held   map[decisionKey]int64         // units in use of each Concurrency limit; no entry for 0
-
-	pausedUntil map[decisionKey]time.Duration // Client.now at which a pause ends; only keys of fullAt
+	mu   sync.Mutex
+	keys map[decisionKey]*localKey // without their limits
 }
 
 // decide applies this client's share of limit (the limit divided by the fleet size) to the local
@@ -115,11 +115,10 @@ func (s *localLimiter) decide(d *Decision, q decisionKey, limit Limit, opts call
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	debt := max(0, s.fullAt[q]-now)
-	// debt, the time until the bucket is full, is rounded to nanoseconds. Adding 1e-6 units keeps
-	// that rounding from making the available units one too few.
-	free := max(0, int64(float64(burst)-float64(debt)/unit+1e-6))
-	pause := s.pausedUntil[q] - now
+	key, b := s.bucket(q, limit, now)
+	pause := key.pausedUntil - now
+	debt := max(0, b.fullAt-now, pause) // the time until the bucket is full
+	free := max(0, int64(float64(burst)-float64(debt)/unit+unitRounding))
 	if pause > 0 && limit.Algorithm != LeakyBucket {
 		free = 0
 	}
@@ -143,11 +142,7 @@ func (s *localLimiter) decide(d *Decision, q decisionKey, limit Limit, opts call
 		debt += nanoseconds(float64(cost) * unit)
 		free -= cost
 		if !opts.peek && cost > 0 {
-			s.evictIfFull(now)
-			// Copy the key before storing it. It may be a substring of a large request, which would
-			// otherwise stay in memory.
-			q.subject = strings.Clone(q.subject)
-			s.fullAt[q] = now + debt
+			b.fullAt = now + debt
 		}
 	}
 	d.Remaining = free
@@ -171,26 +166,6 @@ func (s *localLimiter) certainWait(limit Limit, wait time.Duration) time.Duratio
 // refillTime returns the nanoseconds in which this client's share of limit refills one unit.
 func (s *localLimiter) refillTime(limit Limit) float64 {
 	return float64(limit.Window) * float64(s.fleetSize) / float64(limit.Units)
-}
-
-// evictIfFull deletes one bucket if there are maxLocalBuckets. It samples up to 8 buckets and picks
-// the one that refills first.
-func (s *localLimiter) evictIfFull(now time.Duration) {
-	if len(s.fullAt) < maxLocalBuckets {
-		return
-	}
-	var soonest decisionKey
-	at, sampled := time.Duration(math.MaxInt64), 0
-	for q, fullAt := range s.fullAt {
-		if fullAt < at {
-			soonest, at = q, fullAt
-		}
-		if sampled++; at <= now || sampled == 8 {
-			break
-		}
-	}
-	delete(s.fullAt, soonest)
-	delete(s.pausedUntil, soonest)
 }
 
 // nanoseconds converts n to a duration, capped at about 73 years so that sums cannot overflow.

@@ -1,14 +1,12 @@
 package client
 
-import (
-	"strings"
-	"time"
-)
+import "time"
 
 // localCharge records what the Local fallback charged for a reservation.
 type localCharge struct {
 	policy   cachedPolicy
 	bucket   decisionKey
+	holder   *localBucket // of a Concurrency limit
 	units    int64
 	refilled time.Duration // earliest Client.now at which a rate limit can have refilled these units
 }
@@ -19,8 +17,9 @@ type localCharge struct {
 func (s *localLimiter) charge(d *Decision, q *decisionKey, policy *cachedPolicy, opts callOptions, now time.Duration) *localCharge {
 	bucket, callCost := policy.bucketKey(q), opts.cost
 	opts.cost = policy.costOf(q, opts)
+	var holder *localBucket
 	if policy.limit.Algorithm == Concurrency {
-		s.acquire(d, bucket, policy.limit, opts)
+		holder = s.acquire(d, bucket, policy.limit, opts, now)
 	} else {
 		s.decide(d, bucket, policy.limit, opts, now)
 	}
@@ -36,28 +35,33 @@ func (s *localLimiter) charge(d *Decision, q *decisionKey, policy *cachedPolicy,
 	// settle must not refund units that the bucket has already refilled. Assume that this
 	// reservation's units refill first, because earlier reservations may still be refunded in full.
 	refilled := now + nanoseconds(float64(units)*s.refillTime(policy.limit))
-	return &localCharge{policy: *policy, bucket: bucket, units: units, refilled: refilled}
+	return &localCharge{policy: *policy, bucket: bucket, holder: holder, units: units, refilled: refilled}
 }
 
 // acquire is like decide for a Concurrency limit. It needs no leases, because the holders are in
 // this process. A call without an ID takes no units, because it would never release them.
-func (s *localLimiter) acquire(d *Decision, bucket decisionKey, limit Limit, opts callOptions) {
+func (s *localLimiter) acquire(d *Decision, bucket decisionKey, limit Limit, opts callOptions, now time.Duration) *localBucket {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	key, b := s.bucket(bucket, limit, now)
 	d.Limit = max(1, limit.Units/s.fleetSize)
-	d.Remaining = max(0, d.Limit-s.held[bucket])
+	d.Remaining = max(0, d.Limit-b.held)
 	switch {
 	case opts.minCost() > limit.Units:
 		d.Wait = Never
+	case now < key.pausedUntil && opts.minCost() > 0:
+		d.Wait = roundUp(key.pausedUntil - now)
+		d.Reset, d.Remaining = d.Wait, 0
 	case opts.minCost() > d.Remaining:
 		d.Wait, d.Reset = closedWait, closedWait
 	default:
 		d.Allowed, d.Granted = true, min(opts.cost, d.Remaining)
 		d.Remaining -= d.Granted
 		if opts.id != "" && d.Granted > 0 {
-			s.held[bucket] += d.Granted
+			b.held += d.Granted
 		}
 	}
+	return b
 }
 
 // settle ends a reservation that the Local fallback allowed. For a Concurrency limit, it releases
@@ -66,18 +70,12 @@ func (s *localLimiter) acquire(d *Decision, bucket decisionKey, limit Limit, opt
 func (s *localLimiter) settle(charge *localCharge, cost int64, now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	bucket, limit := charge.bucket, charge.policy.limit
-	// Copy the key before storing it. It may be a substring of a large request, which would
-	// otherwise stay in memory.
-	bucket.subject = strings.Clone(bucket.subject)
-	if limit.Algorithm == Concurrency {
-		if s.held[bucket] -= charge.units; s.held[bucket] <= 0 {
-			delete(s.held, bucket)
-		}
+	if charge.holder != nil {
+		charge.holder.held -= charge.units
 		return
 	}
+	limit := charge.policy.limit
 	change := max(float64(cost-charge.units)*s.refillTime(limit), -float64(max(0, charge.refilled-now)))
-	debt := max(0, s.fullAt[bucket]-now)
-	s.evictIfFull(now)
-	s.fullAt[bucket] = now + nanoseconds(float64(debt)+change)
+	_, b := s.bucket(charge.bucket, limit, now)
+	b.fullAt = now + nanoseconds(float64(max(0, b.fullAt-now))+change)
 }

@@ -45,7 +45,7 @@ func TestLocalLimiter(t *testing.T) {
 		{"fast", 1, PerSecond(1_000_000), []string{"0s 1000000: 1000000 0 0s 1s", "1ms 1000: 1000 0 0s 1s", "1ms 1: 0 0 1ms 1s"}},
 		{"slow", 1000, Limit{Units: 1, Window: 366 * 24 * time.Hour, Burst: 1e12, Algorithm: LeakyBucket}, []string{"0s 1: 1 999999999 0s 640511h56m49.214s"}},
 	} {
-		limiter := localLimiter{fleetSize: tc.fleet, fullAt: map[decisionKey]time.Duration{}}
+		limiter := localLimiter{fleetSize: tc.fleet, keys: map[decisionKey]*localKey{}}
 		for _, step := range tc.steps {
 			var at, mode string
 			var cost int64
@@ -84,7 +84,7 @@ func TestLocalLimiterBounds(t *testing.T) {
 			Burst:  rapid.Int64Range(0, 1000).Draw(t, "burst"),
 		}
 		fleet := rapid.Int64Range(1, 100).Draw(t, "fleet")
-		limiter := localLimiter{fleetSize: fleet, fullAt: map[decisionKey]time.Duration{}}
+		limiter := localLimiter{fleetSize: fleet, keys: map[decisionKey]*localKey{}}
 		burst, unit := max(1, limit.capacity()/fleet), float64(limit.Window)*float64(fleet)/float64(limit.Units)
 		now, passed := time.Duration(0), int64(0)
 		for range rapid.IntRange(1, 30).Draw(t, "requests") {
@@ -114,21 +114,21 @@ func TestLocalLimiterBounds(t *testing.T) {
 	})
 }
 
-// TestLocalLimiterEviction checks that a flood of new keys neither exceeds maxLocalBuckets nor
+// TestLocalLimiterEviction checks that a flood of new keys neither exceeds maxLocalKeys nor
 // evicts an exhausted bucket.
 func TestLocalLimiterEviction(t *testing.T) {
-	limiter := localLimiter{fleetSize: 1, fullAt: map[decisionKey]time.Duration{}}
+	limiter := localLimiter{fleetSize: 1, keys: map[decisionKey]*localKey{}}
 	decide := func(key string, limit Limit) Decision {
 		var d Decision
 		limiter.decide(&d, decisionKey{subject: key}, limit, callOptions{cost: 1}, 0)
 		return d
 	}
 	decide("limited", PerHour(1))
-	for i := range 3 * maxLocalBuckets {
+	for i := range 3 * maxLocalKeys {
 		decide(fmt.Sprint(i), PerSecond(1000))
 	}
-	if len(limiter.fullAt) > maxLocalBuckets {
-		t.Errorf("%d buckets, want at most %d", len(limiter.fullAt), maxLocalBuckets)
+	if len(limiter.keys) > maxLocalKeys {
+		t.Errorf("%d buckets, want at most %d", len(limiter.keys), maxLocalKeys)
 	}
 	if decide("limited", PerHour(1)).Allowed {
 		t.Error("a flood of new keys evicted the exhausted bucket")
@@ -139,9 +139,9 @@ func TestLocalLimiterEviction(t *testing.T) {
 // sliced from in memory.
 func TestLocalLimiterCopiesKey(t *testing.T) {
 	request := strings.Repeat("a", 1000)
-	limiter := localLimiter{fleetSize: 1, fullAt: map[decisionKey]time.Duration{}}
+	limiter := localLimiter{fleetSize: 1, keys: map[decisionKey]*localKey{}}
 	limiter.decide(new(Decision), decisionKey{subject: request[:10]}, PerSecond(1), callOptions{cost: 1}, 0)
-	for q := range limiter.fullAt {
+	for q := range limiter.keys {
 		if unsafe.StringData(q.subject) == unsafe.StringData(request) {
 			t.Error("the stored key shares memory with the request")
 		}
@@ -238,7 +238,7 @@ func TestDenials(t *testing.T) {
 }
 
 func TestLocalSettleCreatesNoUnits(t *testing.T) {
-	limiter := localLimiter{fleetSize: 1, fullAt: map[decisionKey]time.Duration{}}
+	limiter := localLimiter{fleetSize: 1, keys: map[decisionKey]*localKey{}}
 	policy := cachedPolicy{limit: Limit{Units: 10, Window: 10 * time.Second}}
 	reserve := func(cost int64, now time.Duration) *localCharge {
 		return limiter.charge(&Decision{}, &decisionKey{}, &policy, callOptions{id: "id", cost: cost}, now)

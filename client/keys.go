@@ -21,6 +21,7 @@ func BoundedKey(text string) string { return httprate.BoundedTo(cmp.Or(text, "-"
 // Bucket identifies a bucket on the server, either by Key or by Policy and Request.
 type Bucket struct {
 	Key     string  // the key passed to Allow; ignored if Policy is set
+	Limit   Limit   // tells Refund which of the key's buckets is meant; by default, the one that was charged last
 	Policy  string  // name of the policy that the bucket belongs to
 	Request Request // the Client and any other attributes in the policy's Per
 }
@@ -49,7 +50,14 @@ func (c *Client) requestCommand(
 // Refund returns units to a bucket. The result is the number refunded, which is at most the number
 // in use. Refunding to a leaky bucket or a concurrency limit fails with ErrInvalid.
 func (c *Client) Refund(ctx context.Context, bucket Bucket, units int64) (int64, error) {
-	reply, err := c.bucketCommand(ctx, "RL.REFUND", bucket, strconv.FormatInt(units, 10))
+	args := []string{strconv.FormatInt(units, 10)}
+	if limit := bucket.Limit; limit != (Limit{}) {
+		if err := limit.validate(); err != nil {
+			return 0, err
+		}
+		args = append(args, strconv.FormatInt(limit.Units, 10), formatWindow(limit.Window))
+	}
+	reply, err := c.bucketCommand(ctx, "RL.REFUND", bucket, args...)
 	if err != nil {
 		return 0, err
 	}
@@ -60,8 +68,8 @@ func (c *Client) Refund(ctx context.Context, bucket Bucket, units int64) (int64,
 	return fields[0].ToInt64()
 }
 
-// Reset makes all units of a bucket available again, and ends its penalty. It returns false if
-// there was nothing to reset. It requires administrator rights.
+// Reset makes all units of a bucket, or of all buckets of a key, available again, and ends its penalty.
+// It returns false if there was nothing to reset. It requires administrator rights.
 func (c *Client) Reset(ctx context.Context, bucket Bucket) (bool, error) {
 	return readBool(c.bucketCommand(ctx, "RL.RESET", bucket))
 }
@@ -87,6 +95,10 @@ type Usage struct {
 	Owner     string        // name of the node that owns the bucket
 	Slot      int64         // hash slot of the bucket
 	Bytes     int64         // memory that the bucket uses on the server
+
+	// Buckets is set only if the key has several limits in use. It has one entry for each, without Owner and Slot.
+	// The other fields then describe the bucket that was charged last.
+	Buckets []Usage
 }
 
 // Inspect returns the state of a bucket without changing it. It returns false if the server has no
@@ -97,6 +109,14 @@ func (c *Client) Inspect(ctx context.Context, bucket Bucket) (Usage, bool, error
 		return Usage{}, false, err
 	}
 	var r replyReader
+	usage := r.usage(reply)
+	if err := r.err("RL.INSPECT"); err != nil {
+		return Usage{}, false, err
+	}
+	return usage, true, nil
+}
+
+func (r *replyReader) usage(reply rueidis.RedisMessage) Usage {
 	fields := r.fields(reply)
 	text, integer := fields.text, fields.integer
 	usage := Usage{
@@ -108,10 +128,10 @@ func (c *Client) Inspect(ctx context.Context, bucket Bucket) (Usage, bool, error
 		Owner: text("owner"), Slot: integer("slot"), Bytes: integer("bytes"),
 		Penalty: milliseconds(integer("penalty_ms")),
 	}
-	if err := r.err("RL.INSPECT"); err != nil {
-		return Usage{}, false, err
+	for _, bucket := range fields.array("buckets") {
+		usage.Buckets = append(usage.Buckets, r.usage(bucket))
 	}
-	return usage, true, nil
+	return usage
 }
 
 // command sends a command that has no fallback. If ctx has no deadline, commandTimeout applies.

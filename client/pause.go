@@ -5,12 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 )
 
-// Pause lets no request for key start for duration. The bucket gains no units meanwhile, and is empty after a long pause.
-// limit must be the TokenBucket or LeakyBucket that the key's requests use. duration is rounded up to
+// Pause lets no request for key start for duration, whatever its limit. The bucket of limit gains no units meanwhile,
+// and is empty after a long pause. limit must be a TokenBucket or LeakyBucket. duration is rounded up to
 // whole milliseconds. With 0 or less, as from "Retry-After: 0" or a date in the past, Pause does nothing.
 //
 // Pauses do not add up, and a shorter one never ends a longer one. So the caller may repeat Pause
@@ -41,48 +40,41 @@ func (c *Client) Pause(ctx context.Context, key string, limit Limit, duration ti
 	}
 	c.local.pause(q, duration, c.now())
 	c.denials.remove(&q) // its wait is now too short
-	c.discardPrefetched(&q)
+	c.discardPrefetched(key)
 	return err
 }
 
 // pause does to the local bucket q what the server does to its own, but does not join the lengths of overlapping pauses.
 func (s *localLimiter) pause(q decisionKey, duration, now time.Duration) {
-	q.subject = strings.Clone(q.subject)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	end := now + duration
-	if end <= s.pausedUntil[q] {
+	key, b := s.bucket(q, q.limit, now)
+	if end <= key.pausedUntil {
 		return
 	}
-	s.evictIfFull(now)
 	fullAt := end
 	if q.limit.Algorithm != LeakyBucket {
 		burst := max(1, q.limit.capacity()/s.fleetSize)
-		used := s.fullAt[q] - max(now, s.pausedUntil[q])
+		used := b.fullAt - max(now, key.pausedUntil)
 		fullAt += min(max(used, duration), nanoseconds(float64(burst)*s.refillTime(q.limit)))
 	}
-	s.fullAt[q] = max(s.fullAt[q], fullAt)
-	if s.pausedUntil == nil {
-		s.pausedUntil = map[decisionKey]time.Duration{}
-	}
-	s.pausedUntil[q] = end
+	b.fullAt, key.pausedUntil = max(b.fullAt, fullAt), end
 }
 
 func (s *localLimiter) paused(q *decisionKey, now time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return now < s.pausedUntil[*q]
+	key := s.keys[decisionKey{subject: q.subject}]
+	return key != nil && now < key.pausedUntil
 }
 
-// discardPrefetched drops the prefetched units of q without a refund.
-func (c *Client) discardPrefetched(q *decisionKey) {
-	found := c.prefetched.get(q)
-	if found == nil {
-		return
+// discardPrefetched drops the prefetched units of all limits of a key without a refund.
+func (c *Client) discardPrefetched(key string) {
+	for i := range c.prefetched.cells {
+		if e := c.prefetched.cells[i].Load(); e != nil && e.key.subject == key {
+			c.prefetched.remove(&e.key) // a prefetch may be in flight
+			e.value.drainAll()
+		}
 	}
-	c.prefetched.remove(q) // a prefetch may be in flight
-	s := *found
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.stock.Drain(s.stock.Since())
 }

@@ -11,7 +11,7 @@ import (
 // maxPrefetchKeys is the maximum number of keys with prefetched units.
 const maxPrefetchKeys = 1 << 12
 
-// prefetched holds the prefetched units of one key. The server has already charged them, so all
+// prefetched holds the prefetched units of one key and limit. The server has already charged them, so all
 // clients together never exceed the limit.
 type prefetched struct {
 	mu       sync.Mutex
@@ -86,11 +86,11 @@ func (c *Client) fill(ctx context.Context, s *prefetched, q *decisionKey, now ti
 	filling := make(chan struct{})
 	s.filling = filling
 	// Units left from the previous prefetch have expired, so remove and refund them.
-	key, left := q.subject, s.stock.Drain(s.stock.Since())
+	bucket, left := Bucket{Key: q.subject, Limit: q.limit}, s.stock.Drain(s.stock.Since())
 	extra := s.stock.Batch(q.limit.capacity(), now)
 	s.mu.Unlock()
 	if left > 0 {
-		c.tasks.Go(func() { c.refundUnused(key, left) })
+		c.tasks.Go(func() { c.refundUnused(bucket, left) })
 	}
 
 	d, err := c.askServer(ctx, q, callOptions{cost: 1 + extra, atMost: extra > 0}, now)
@@ -110,7 +110,7 @@ func (c *Client) fill(ctx context.Context, s *prefetched, q *decisionKey, now ti
 	close(filling)
 	if taken > 0 {
 		time.AfterFunc(stock.Lifetime, func() {
-			c.tasks.Go(func() { c.refundUnused(key, s.drain(now)) })
+			c.tasks.Go(func() { c.refundUnused(bucket, s.drain(now)) })
 		})
 	}
 	return d, err
@@ -123,14 +123,21 @@ func (s *prefetched) drain(filled time.Duration) int64 {
 	return s.stock.Drain(filled)
 }
 
-func (c *Client) refundUnused(key string, units int64) {
+// drainAll is like drain for the last prefetch.
+func (s *prefetched) drainAll() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.stock.Drain(s.stock.Since())
+}
+
+func (c *Client) refundUnused(bucket Bucket, units int64) {
 	if units == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), c.options.Timeout)
 	defer cancel()
 	// A failed refund only leaves units charged, so the limit still holds.
-	_, _ = c.Refund(ctx, Bucket{Key: key}, units)
+	_, _ = c.Refund(ctx, bucket, units)
 }
 
 // refundAllUnused refunds the prefetched units of all keys and waits for the replies.
@@ -138,12 +145,8 @@ func (c *Client) refundAllUnused() {
 	var refunds sync.WaitGroup
 	for i := range c.prefetched.cells {
 		if e := c.prefetched.cells[i].Load(); e != nil {
-			s := e.value
-			s.mu.Lock()
-			left := s.stock.Drain(s.stock.Since())
-			s.mu.Unlock()
-			if left > 0 {
-				refunds.Go(func() { c.refundUnused(e.key.subject, left) })
+			if left := e.value.drainAll(); left > 0 {
+				refunds.Go(func() { c.refundUnused(Bucket{Key: e.key.subject, Limit: e.key.limit}, left) })
 			}
 		}
 	}

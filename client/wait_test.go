@@ -149,7 +149,7 @@ func TestPauseAndPrefetchedUnits(t *testing.T) {
 			}
 		}
 	}
-	if err := own.Pause(soon(t), "k", limit, time.Hour); err != nil {
+	if err := own.Pause(soon(t), "k", client.PerMinute(5), time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	if d, err := own.Allow(t.Context(), "k", limit, client.Prefetch()); err != nil || d.Allowed {

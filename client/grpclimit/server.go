@@ -34,8 +34,8 @@ import (
 // use ResponseCost.
 type Rule struct {
 	// Key identifies the client of a call. The default is the caller's address. All calls with an empty key share
-	// one bucket. Rules with a Limit share the bucket of a key, unless they are chained on one
-	// call.
+	// one bucket. Rules share the bucket of a key if their Units and their Window each differ by less than a
+	// factor of two, unless they are chained on one call.
 	Key func(ctx context.Context) string
 
 	// Limit is the limit for each key. If it is zero, rlserver's policies decide, based on Key,

@@ -159,7 +159,7 @@ func TestLibrariesLinkOnlyWhatTheyNeed(t *testing.T) {
 	for library, unwanted := range map[string][]string{
 		"./cmd/rlserver":       {"github.com/redis/rueidis", module + "/internal/testing"},
 		".":                    {grpc, envoy, otel},
-		"./client":             {grpc, envoy, prometheus, otel, module + "/limit"},
+		"./client":             {grpc, envoy, prometheus, otel},
 		"./client/httplimit":   {grpc, envoy, prometheus, otel},
 		"./client/grpclimit":   {envoy, prometheus, otel},
 		"./client/prommetrics": {grpc, envoy, otel},

@@ -10,6 +10,7 @@ const SOURCE_FALLBACK = 2;
 export const OWN_COST = "cost"; // the name of the request's COST in countIf
 export const PRICE = "price"; // the cost whose estimate may come from the server's prices
 const TEXT_OPTIONS = ["tier", "endpoint", "uri", "address", "apiKey"] as const;
+const BUCKET_OPTIONS = ["policy", ...TEXT_OPTIONS, "attrs"];
 const TEXT_WORDS = TEXT_OPTIONS.map((name) => ({ name, word: name.toUpperCase() }));
 
 /** A duration with its unit, such as "500ms", "60s" or "1h30m". */
@@ -58,6 +59,12 @@ export type PauseOptions = Omit<AllowOptions, "cost">;
 /** Selects a client's bucket in a policy, by the attributes that the policy counts by. */
 export interface BucketOptions extends Omit<CheckOptions, keyof Costs> {
   policy?: string;
+}
+
+/** `limit` and `window` choose among a key's buckets. The default is the one that was charged last. */
+export interface RefundOptions extends BucketOptions {
+  limit?: number;
+  window?: Window;
 }
 
 /** One request. Its costs are separate, because a settlement replaces them. */
@@ -164,11 +171,18 @@ export function check(client: string, options: VisitOptions, ...more: string[]):
   return ask;
 }
 
-/** Returns the arguments of RL.REFUND or RL.RESET. `units` follow the key. */
-export function bucket(key: string, options: BucketOptions, ...units: number[]): Ask["words"] {
-  refuseUnknown(options, ["policy", ...TEXT_OPTIONS, "attrs"]);
+export function refund(key: string, units: number, options: RefundOptions): Command {
+  refuseUnknown(options, ["limit", "window", ...BUCKET_OPTIONS]);
+  const { limit, window, ...others } = present(options);
+  const named = limit === undefined && window === undefined ? [] : allow(key, limit, window, {}).words.slice(1);
+  return ["RL.REFUND", ...bucket(key, others, integer("units", units), ...named)];
+}
+
+/** Returns the arguments of RL.REFUND or RL.RESET. `more` follow the key. */
+export function bucket(key: string, options: BucketOptions, ...more: Ask["words"]): Ask["words"] {
+  refuseUnknown(options, BUCKET_OPTIONS);
   const { policy, ...request } = present(options);
-  const words = [text("key", key), ...units];
+  const words = [text("key", key), ...more];
   if (policy !== undefined) return [...words, ...check(key, request).words.slice(1), "POLICY", text("policy", policy)];
   const given = Object.keys(request);
   if (given.length > 0) throw new InvalidError(`policy is required with ${given.join(", ")}`);

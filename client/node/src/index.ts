@@ -1,4 +1,4 @@
-export type { AllowOptions, BucketOptions, CheckOptions, Costs, PauseOptions, Window } from "./commands.js";
+export type { AllowOptions, BucketOptions, CheckOptions, Costs, PauseOptions, RefundOptions, Window } from "./commands.js";
 export { Limiter } from "./limiter.js";
 export { decisionOf, expressLimit, fastifyLimit, type MiddlewareOptions, setCost } from "./middleware.js";
 export type { Identity } from "./question.js";

@@ -1,5 +1,5 @@
 import { allow, type AllowOptions, check, type CheckOptions, WARN, type Window } from "./commands.js";
-import { bucket, type BucketOptions, integer, pause, type PauseOptions } from "./commands.js";
+import { bucket, type BucketOptions, pause, type PauseOptions, refund, type RefundOptions } from "./commands.js";
 import { Lines } from "./lines.js";
 import { Hold, type Reservation } from "./reservation.js";
 import type { Decision, Usage } from "./results.js";
@@ -68,8 +68,8 @@ export class Limiter {
    * Gives units back to a key, or to a client of `policy`, and returns how many of them were in use.
    * Do not repeat a refund after an UnavailableError, because it may have been executed.
    */
-  async refund(key: string, units: number, options: BucketOptions = {}): Promise<number> {
-    const reply = await this.#server.call(["RL.REFUND", ...bucket(key, options, integer("units", units))]);
+  async refund(key: string, units: number, options: RefundOptions = {}): Promise<number> {
+    const reply = await this.#server.call(refund(key, units, options));
     return (reply as [number])[0];
   }
 

@@ -93,6 +93,15 @@ test("refund and reset", async (t) => {
   assert.equal(await limiter.reset(key, { policy: "*" }), 2);
 });
 
+test("a refund names its limit", async () => {
+  const key = randomUUID();
+  await limiter.allow(key, 5, "365d", { cost: 2 });
+  await limiter.allow(key, 100, "30d", { cost: 50 });
+  assert.equal(await limiter.refund(key, 10, { limit: 5, window: "365d" }), 2);
+  assert.equal(await limiter.refund(key, 10), 10);
+  await assert.rejects(limiter.refund(key, 1, { limit: 5 }), /InvalidError: window/);
+});
+
 test("mistakes name the argument", async () => {
   await assert.rejects(limiter.wait("k", 1, "1s", { timeoutMs: NaN }), /InvalidError: timeoutMs/);
   await assert.rejects(limiter.wait("k", 1, "1s", { signal: new AbortController() }), /InvalidError: signal/);

@@ -179,9 +179,12 @@ def bucket(key: str, policy: str | None, options: MatchOptions) -> Command:
     return [text("key", key)]
 
 
-def refund(key: str, count: int, policy: str | None, options: MatchOptions) -> Command:
+def refund(
+    key: str, count: int, limit: int | None, window: Window | None, policy: str | None, options: MatchOptions
+) -> Command:
     name, *selectors = bucket(key, policy, options)
-    return ["RL.REFUND", name, units("units", count), *selectors]
+    named = [] if limit is None and window is None else allow(key, limit, window, {}).arguments[1:]
+    return ["RL.REFUND", name, units("units", count), *named, *selectors]
 
 
 def reset(key: str, policy: str | None, options: MatchOptions) -> Command:

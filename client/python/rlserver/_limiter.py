@@ -142,12 +142,22 @@ class Limiter(BaseLimiter):
         """
         run(self._server.pause(commands.pause(key, limit, window, duration, options)))
 
-    def refund(self, key: str, units: int, *, policy: str | None = None, **options: Unpack[MatchOptions]) -> int:
+    def refund(
+        self,
+        key: str,
+        units: int,
+        limit: int | None = None,
+        window: Window | None = None,
+        *,
+        policy: str | None = None,
+        **options: Unpack[MatchOptions],
+    ) -> int:
         """Give units back to a key, or to a client of policy, and return how many of them were in use.
 
+        limit and window choose among a key's buckets. Without them, the units go to the one that was charged last.
         Do not repeat a refund after UnavailableError, because it may have been executed.
         """
-        return int(run(self._server.call(commands.refund(key, units, policy, options)))[0])
+        return int(run(self._server.call(commands.refund(key, units, limit, window, policy, options)))[0])
 
     def reset(self, key: str, *, policy: str | None = None, **options: Unpack[MatchOptions]) -> int:
         """Fill the bucket of a key, or of a client of policy, which may be "*". Return how many buckets changed.
@@ -218,8 +228,17 @@ class AsyncLimiter(BaseLimiter):
     ) -> None:
         await self._server.pause(commands.pause(key, limit, window, duration, options))
 
-    async def refund(self, key: str, units: int, *, policy: str | None = None, **options: Unpack[MatchOptions]) -> int:
-        return int((await self._server.call(commands.refund(key, units, policy, options)))[0])
+    async def refund(
+        self,
+        key: str,
+        units: int,
+        limit: int | None = None,
+        window: Window | None = None,
+        *,
+        policy: str | None = None,
+        **options: Unpack[MatchOptions],
+    ) -> int:
+        return int((await self._server.call(commands.refund(key, units, limit, window, policy, options)))[0])
 
     async def reset(self, key: str, *, policy: str | None = None, **options: Unpack[MatchOptions]) -> int:
         return int(await self._server.call(commands.reset(key, policy, options)))

@@ -116,6 +116,13 @@ def test_refund_and_reset(connect, relay, key):
     assert limiter.reset(key, policy="*") == 2
 
 
+def test_refund_names_its_limit(connect, key):
+    limiter = connect()
+    limiter.allow(key, 5, "365d", cost=2)
+    limiter.allow(key, 100, "30d", cost=50)
+    assert [limiter.refund(key, 10, 5, "365d"), limiter.refund(key, 10)] == [2, 10]
+
+
 def test_mistakes(connect, key):
     limiter = connect()
     for name, call in {
@@ -125,6 +132,7 @@ def test_mistakes(connect, key):
         "cost": lambda: limiter.pause(key, 1, 1, 1, cost=1),
         "PAUSE": lambda: limiter.pause(key, 1, 1, 1, algo="fixed-window"),
         "units": lambda: limiter.refund(key, -1),
+        "window": lambda: limiter.refund(key, 1, limit=5),
         "policy": lambda: limiter.reset(key, tier="py"),
     }.items():
         with pytest.raises(InvalidError, match=name):
