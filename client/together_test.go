@@ -42,7 +42,7 @@ func TestShortestLeaseOfPoliciesWithoutAScope(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer r.Release(t.Context())
+	defer func() { _ = r.Release(t.Context()) }()
 	if lease, ok := r.ShortestLease(t.Context()); lease != time.Minute || !ok {
 		t.Errorf("the lease is %s, %t", lease, ok)
 	}
