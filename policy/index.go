@@ -176,8 +176,8 @@ func (x *index) resolve(p *lookup, picks []Pick) []Pick {
 		if len(rules)+len(shadows) == 0 || i+1 < len(hits) && hits[i+1].scope == h.scope {
 			continue
 		}
-		if len(rules) == 1 && len(shadows) == 0 {
-			picks = append(picks, Pick{Scope: scopeName(h.scope.Value()), Rule: rules[0].rule})
+		if only := sole(rules); only != nil && len(shadows) == 0 {
+			picks = append(picks, Pick{Scope: scopeName(h.scope.Value()), Rule: only.rule})
 		} else {
 			picks = appendPicks(picks, p.Request, rules, shadows)
 		}

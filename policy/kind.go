@@ -122,6 +122,22 @@ func (p *pattern) within(o *pattern) bool {
 	return o.matches([]byte(p.method), []byte(p.path), false)
 }
 
+// sole returns the only match, or the one of two that replaces the other, or else nil. It saves the usual check, with
+// a tier's limit and a general one, the work of appendPicks.
+func sole(matches []*combination) *combination {
+	switch {
+	case len(matches) == 1:
+		return matches[0]
+	case len(matches) != 2:
+		return nil
+	case matches[1].replaces(matches[0]):
+		return matches[1]
+	case matches[0].replaces(matches[1]):
+		return matches[0]
+	}
+	return nil
+}
+
 // appendApplying appends one combination of each policy that applies, the most specific first. matches have one
 // scope, mode and level. It may overwrite them.
 func appendApplying(dst, matches []*combination) []*combination {
