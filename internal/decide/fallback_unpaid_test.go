@@ -314,3 +314,27 @@ func TestReadingUsageKeepsTheLastDenial(t *testing.T) {
 	pair.Down[1] = decide.ErrNotExecuted
 	pair.Expect(0, "RL.CHECK "+client, "[0 ")
 }
+
+// Each of the two nodes has half of each limit.
+func TestFallbackKeepsTheLimitsOfAKeyApart(t *testing.T) {
+	c, key := memcluster.NewPair(t, policy.OnErrorLocal), memcluster.KeyOn(1, "k")
+	logins, calls := "RL.ALLOW "+key+" 4 1h", "RL.ALLOW "+key+" 100 1m"
+	c.Down[1] = decide.ErrNotExecuted
+	for _, want := range []string{"[1 2 1 ", "[1 2 0 ", "[0 2 0 "} {
+		c.Expect(0, logins, want)
+		c.Expect(0, calls+" COST 10", "[1 50 ")
+		c.Advance(int64(time.Millisecond))
+	}
+	c.Down[1] = nil
+	c.Expect(0, calls, "[1 100 99 ") // the owner gets its buckets in the other order
+	c.Nodes[0].ChargeFallbacks(t.Context())
+	c.Expect(0, calls, "[1 100 68 ")
+	c.Expect(0, logins+" COST 2", "[1 4 0 ")
+	c.Expect(0, "RL.REFUND "+key+" 2 100 1m", "[2 70]")
+
+	c.Expect(0, logins, "[0 4 0 ")
+	c.Expect(0, calls, "[1 100 69 ")
+	c.Advance(int64(time.Minute))
+	c.Down[1] = decide.ErrNotExecuted
+	c.Expect(0, logins, "[0 4 0 ") // the owner's last denial outlasts an allowed request under the other limit
+}

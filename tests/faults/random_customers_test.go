@@ -22,6 +22,7 @@ type office struct {
 	entrances []*harness.Node // the first members, and the gateway last
 	plans     []*plan
 	customers []*account // those that are not busy
+	keys      []*account // the limits of RL.ALLOW keys
 
 	reserved map[*account]*entry
 	open     []*mistake // not undone yet
@@ -68,6 +69,7 @@ func openOffice(r *randomRun, seed uint64) *office {
 	first.Do(r.t, (&plan{name: spareTier}).command(monthly))
 	first.Do(r.t, "RL.POLICY.SET visitors TIER visitor LIMIT 5 WINDOW 1d ONERROR closed")
 	harness.WaitPolicy(r.t, o.entrances, "visitors")
+	o.addKeys()
 	r.ask(first, r.ledger.accounts, func(a *account) (string, *entry) { return chargeOf(a, 1000+o.random.IntN(1000)) })
 	return o
 }
@@ -88,6 +90,8 @@ func (o *office) operations() []eventKind {
 		{"refund", 3, o.refund},
 		{"reset", 3, o.reset},
 		{"rlserver reset", 1, o.resetByCommand},
+		{"refund to keys", 1, o.refundKeys},
+		{"reset of a key", 3, o.resetKey},
 		{"grant", 2, o.grant},
 		{"billing date", 2, o.setBillingDates},
 		{"backup", 1, o.backup},
@@ -136,6 +140,9 @@ func anyone(*account) bool { return true }
 func (o *office) cost() int { return lowestPrice + o.random.IntN(highestPrice-lowestPrice+1) }
 
 func chargeOf(a *account, units int) (string, *entry) {
+	if a.isOfKey() {
+		return a.allow(units), &entry{action: charge, units: units}
+	}
 	return fmt.Sprintf("RL.CHECK %s %s", a.sender(), costWords(units)), &entry{action: charge, units: units}
 }
 
@@ -233,6 +240,10 @@ func (o *office) readAll(n *harness.Node) {
 	c := harness.Dial(o.t, clientAddr(n), nil)
 	for _, a := range o.ledger.accounts {
 		<-time.After(time.Microsecond)
+		if a.isOfKey() {
+			a.readings = append(a.readings, o.readKey(c, a))
+			continue
+		}
 		begun := time.Now()
 		reply := c.Do(o.t, "RL.USAGE "+a.sender()+" PREVIOUS")
 		current, previous, found := strings.Cut(reply, " previous ")
@@ -264,6 +275,8 @@ func (r *randomRun) ask(n *harness.Node, accounts []*account, prepare func(*acco
 		switch {
 		case e.outcome == executed && e.action == refund:
 			e.refunded = int(harness.NumberAfter(replies[i], "[:"))
+		case e.outcome == executed && e.action == charge && accounts[i].isOfKey():
+			e.outcome = outcomeOfAllow(replies[i])
 		case e.outcome == executed && e.atDoor && strings.HasPrefix(replies[i], fmt.Sprintf("[:0 :%d ", doorLimit)):
 			e.outcome = turnedAway
 		case e.outcome == executed && e.action == charge && !strings.HasPrefix(replies[i], "[:1 "):

@@ -16,6 +16,7 @@ type plan struct {
 	open    bool   // its fallback allows
 	overage string // with it, the limit is so low that every client soon exceeds it
 	byKey   bool   // each account is one API key, and two of them have one record
+	keyDays int    // if set, the plan is no policy, but a limit of RL.ALLOW with a window of that many days
 }
 
 const (
@@ -94,6 +95,9 @@ func (a *account) sender() string {
 
 // bucket returns the key of the account's bucket, as policy/DESIGN.md describes it.
 func (a *account) bucket() string {
+	if a.isOfKey() {
+		return fmt.Sprint(a.name, " ", a.plan.keyDays) // see nameInBackup
+	}
 	per := map[bool]string{false: "client", true: "api_key"}[a.key != ""]
 	return fmt.Sprintf("%c%s\x01%c%s%c%s", len(a.plan.name), a.plan.name, len(per), per, len(a.name), a.name)
 }

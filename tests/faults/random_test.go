@@ -44,7 +44,7 @@ const (
 // Two of their plans have overage, prices give some of the costs, and some busy clients count by API key. An operator
 // makes mistakes and undoes them, lists the usage, and backs up and restores. A bucket with PREFETCH, or in every third
 // schedule FAIR, must count every request that passed unless its owner has failed, and no more than those if nothing
-// has.
+// has. Some keys of RL.ALLOW have three limits, and get refunds, resets and restores too.
 //
 // With -tags invariants, the nodes also panic if one starts to serve a slot that another may still serve, if a Raft
 // term falls, if members apply different entries at one index or differ in their state at every 16th, or if a count
@@ -154,6 +154,7 @@ func (r *randomRun) run() {
 	r.traffic = startTraffic(r.t, r.processes())
 	r.traffic.every(surveyEvery, r.survey)
 	r.keepKnocking()
+	r.keepKeysBusy()
 	for _, n := range r.processes() {
 		r.keepBusy(n)
 	}
