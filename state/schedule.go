@@ -27,7 +27,12 @@ func (s *Store) FollowSchedules(view *policy.View, now int64) {
 		var slice yield.Slice
 		s.usedSlots.each(func(slot uint16) {
 			sl := &s.slots[slot]
-			sl.walkAll(slice.Check, func(_ uint64, e *entry) { s.reschedule(sl, e, seen, now) })
+			sl.walkAll(slice.Check, func(_ uint64, e *entry) {
+				// If a replica's bucket has other windows without a change here, its owner knows newer policies.
+				if !sl.replica || changesWindows(last.view, view, e) {
+					s.reschedule(sl, e, seen, now)
+				}
+			})
 		})
 	}
 	if s.seen.Swap(&seen) == nil { // searches for eviction have taken every quota for a customer's
@@ -37,6 +42,16 @@ func (s *Store) FollowSchedules(view *policy.View, now int64) {
 			s.slots[i].mu.Unlock()
 		}
 	}
+}
+
+// changesWindows reports whether e is the bucket of a policy that has other windows in next than in last.
+func changesWindows(last, next *policy.View, e *entry) bool {
+	if e.kind() != bucketKind {
+		return false
+	}
+	before, _, _ := last.Schedule(e.key())
+	after, _, _ := next.Schedule(e.key())
+	return !limit.SameWindows(before, after)
 }
 
 // reschedule moves e to its schedule in seen. It leaves e to its next charge if the spec table is full, or

@@ -227,3 +227,18 @@ func TestFollowSchedules(t *testing.T) {
 		})
 	}
 }
+
+// The replica learns late of an earlier change of another policy, and not yet of the one that its copy has followed.
+func TestLaggingReplicaKeepsTheOwnersWindows(t *testing.T) {
+	const other = "; q TIER q WINDOW "
+	o, replica := newOwner(t, month+other+"1mo"), newOwner(t, month+other+"1mo")
+	replica.SetCopy(0, true)
+	o.charge(7)
+	o.apply(month + other + "1mo ZONE Asia/Tokyo")
+	o.apply("p WINDOW 1h" + other + "1mo ZONE Asia/Tokyo")
+	o.wait(second)
+	replicate(o.Store, replica.Store, ForReplica, replica.now)
+	replica.apply(month + other + "1mo ZONE Asia/Tokyo")
+	replica.wait(second)
+	sameContent(t, "replica", replica.Store, o.Store, []uint16{0}, o.now)
+}
