@@ -58,20 +58,22 @@ func (f *fakePolicies) check(name string, ifVersion *uint64) error {
 }
 
 func (f *fakePolicies) Set(p *policy.Policy, ifVersion *uint64, done func(uint64, error)) {
+	done(f.set(p, ifVersion))
+}
+
+func (f *fakePolicies) set(p *policy.Policy, ifVersion *uint64) (version uint64, _ error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := f.check(p.Name, ifVersion); err != nil {
-		done(0, err)
-		return
+		return 0, err
 	}
 	rule, err := policy.Compile(*p, f.Bounds())
 	if err != nil {
-		done(0, err)
-		return
+		return 0, err
 	}
 	f.index++
 	f.view = f.view.Set(rule.WithVersion(f.index))
-	done(f.index, nil)
+	return f.index, nil
 }
 
 func (f *fakePolicies) Delete(name string, ifVersion *uint64, done func(bool, error)) {

@@ -98,10 +98,7 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 			return nil, err
 		}
 	}
-	r.keyPrefix = r.keyPrefixOf(r.perNames())
-	if r.Fair != nil {
-		r.sharePrefix = []byte(r.keyPrefixOf(r.ShareNames()))
-	}
+	r.compileKeys()
 	r.kind = r.kindOfLimit()
 	r.typos = slices.Concat(r.findTypos(), r.findHints(), r.fairWarnings())
 	return r, nil

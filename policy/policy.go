@@ -106,7 +106,7 @@ type Policy struct {
 	// that many bits. 0 keeps the values as they are.
 	Prefix4, Prefix6 int64
 	// Bucket replaces Name in the keys of the policy's buckets. Policies with the same BucketName share
-	// their used units.
+	// their used units. A server may fill it in when it stores the policy; see View.AssignBuckets.
 	Bucket string
 	// Prefetch lets a node or gateway charge units of a busy bucket in advance, if another node owns it.
 	Prefetch bool
@@ -230,6 +230,7 @@ type Rule struct {
 	sameSince uint64          // version since which only limits and failure settings changed; 0 means Version
 
 	sharePrefix []byte // keyPrefix for the results of Share
+	namesBucket bool   // it was written with BUCKET, if only with its own name; see View.AssignBuckets
 
 	perTarget  []targetPart
 	queryAttrs []string // the names of the ATTRs that stand for parameters of the query

@@ -17,15 +17,20 @@ func (p *Policy) BucketName() string { return cmp.Or(p.Bucket, p.Name) }
 // HasBuckets reports whether the policy is a limit, and not a block, an exemption or a price.
 func (p *Policy) HasBuckets() bool { return !p.Block && !p.Exempt && !p.HasPrice }
 
-// compileBucket validates BUCKET and normalizes its default, the policy's name, to "".
 func compileBucket(r *Rule) error {
+	r.namesBucket = r.Policy.Bucket != ""
+	return checkText("BUCKET", r.Policy.Bucket, 0, MaxName)
+}
+
+// compileKeys normalizes a BUCKET that is the policy's name to "", and derives the prefixes of the rule's keys.
+func (r *Rule) compileKeys() {
 	if r.Policy.Bucket == r.Name {
 		r.Policy.Bucket = ""
 	}
-	if r.Policy.Bucket != "" && r.Mode == Shadow {
-		return invalidf("BUCKET", "cannot be used with MODE shadow, which must not charge the buckets of other policies")
+	r.keyPrefix = r.keyPrefixOf(r.perNames())
+	if r.Fair != nil {
+		r.sharePrefix = []byte(r.keyPrefixOf(r.ShareNames()))
 	}
-	return checkText("BUCKET", r.Policy.Bucket, 0, MaxName)
 }
 
 // sharerKey sorts the policies with BUCKET by that name.

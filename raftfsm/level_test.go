@@ -61,6 +61,9 @@ func levelCommands(t *testing.T, level uint64) []Command {
 			PolicySet{Rule: rule(t, "p", `"price": 0`)},
 		},
 		fairLevel: {PolicySet{Rule: rule(t, "p", `"limit": 100, "window": "1s", "per": [], "fair": ["client"]`)}},
+		shadowBucketLevel: {
+			PolicySet{Rule: rule(t, "p", `"limit": 1, "window": "1d", "mode": "shadow", "bucket": "b"`)},
+		},
 		callerLevel: {
 			PolicySet{Rule: rule(t, "p", `"exempt": true`)},
 			PolicySet{Rule: rule(t, "p", `"limit": 0, "attr": {"address": ["10.0.0.0/8", "::1"]}`)},

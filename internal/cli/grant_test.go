@@ -7,8 +7,8 @@ import (
 
 func TestGrantWarnings(t *testing.T) {
 	const quota = " LIMIT 10 WINDOW 1y ALGO fixed-window"
-	o := newOperator(t, "free TIER free"+quota, "pro TIER pro"+quota, "swiss ATTR country ch"+quota,
-		"own CLIENT other"+quota, "off MODE off"+quota, "search ENDPOINT /search ATTR team a"+quota,
+	o := newOperator(t, "pro TIER pro"+quota, "free TIER free BUCKET free"+quota, "swiss ATTR country ch"+quota,
+		"own CLIENT other BUCKET own"+quota, "off MODE off BUCKET off"+quota, "search ENDPOINT /search ATTR team a"+quota,
 		"small SCOPE s BUCKET both TIER free"+quota, "large SCOPE s BUCKET both TIER pro"+quota)
 	o.do("RL.CLIENT.SET", "c0004", "TIER", "pro", "ATTR", "country", "de")
 	for arguments, want := range map[string]string{

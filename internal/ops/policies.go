@@ -40,6 +40,7 @@ func (c *Core) SetPolicy(caller Caller, ref PolicyRef, rule *policy.Rule, done f
 		now := c.Now()
 		rule, err := rule.StartingAt(now)
 		if err == nil {
+			rule = view.AssignBuckets([]*policy.Rule{rule}, true)[0]
 			change := policy.Change{Name: rule.Name, Old: view.Get(rule.Name), New: rule}
 			err = cmp.Or(caller.refuseKeysInPolicies(view, change), view.Check(rule))
 		}
@@ -47,8 +48,8 @@ func (c *Core) SetPolicy(caller Caller, ref PolicyRef, rule *policy.Rule, done f
 			return &Error{Invalid, err}
 		}
 		covered := c.blocklistWarnings(caller, view, policy.Change{Name: rule.Name, New: rule})
-		a.stores().Policies.Set(&rule.Policy, ref.IfVersion, func(version uint64, err error) {
-			stored := StoredPolicy{Rule: rule.WithVersion(version), Created: view.Active(ref.Name, now) == nil}
+		a.storePolicy(view, rule, ref.IfVersion, func(rule *policy.Rule, err error) {
+			stored := StoredPolicy{Rule: rule, Created: view.Active(ref.Name, now) == nil}
 			if err != nil {
 				done(stored, err)
 				return
@@ -63,6 +64,28 @@ func (c *Core) SetPolicy(caller Caller, ref PolicyRef, rule *policy.Rule, done f
 			})
 		})
 		return nil
+	})
+}
+
+// storePolicy writes rule, and passes it to done with its version. If it is a new quota, and another writer has
+// created a plan since view, a second write puts it into that plan's bucket.
+func (a *attempt) storePolicy(view *policy.View, rule *policy.Rule, ifVersion *uint64, done func(*policy.Rule, error)) {
+	a.stores().Policies.Set(&rule.Policy, ifVersion, func(version uint64, err error) {
+		stored := rule.WithVersion(version)
+		var joined *policy.Rule
+		if err == nil && view.Get(rule.Name) == nil && view.Joined(rule) == nil {
+			joined = a.core.View().Joined(stored)
+		}
+		if joined == nil {
+			done(stored, err)
+			return
+		}
+		a.stores().Policies.Set(&joined.Policy, &version, func(version uint64, err error) {
+			if err == nil { // otherwise the policy is stored all the same
+				stored = joined.WithVersion(version)
+			}
+			done(stored, nil)
+		})
 	})
 }
 
@@ -121,6 +144,7 @@ func (c *Core) ApplyPolicies(ctx context.Context, caller Caller, put Replacement
 		return result, err
 	}
 	set, result.Temporary = view.Applicable(set, c.Now())
+	set = view.AssignBuckets(set, put.Keep)
 	result.Changes = view.Diff(set, put.Keep)
 	if err := caller.refuseKeysInPolicies(view, result.Changes...); err != nil {
 		return AppliedPolicies{}, err

@@ -50,16 +50,16 @@ func TestAllListsTheBucketsOfAPlan(t *testing.T) {
 		expectAll(t, c, request, "pro-rate 40/50", "images 0/9", "pro-tokens 40/200000")
 	}
 	c.Nodes[0].MustSend("RL.CLIENT.SET acme TIER free", "RL.GRANT acme 5 POLICY tokens")
-	expectAll(t, c, "acme", "anonymous 0/5", "images 0/9", "free-tokens 40/1005")
+	expectAll(t, c, "acme", "anonymous 40/5", "images 0/9", "free-tokens 40/1005")
 
 	c.Nodes[0].MustSend("RL.POLICY.SET ban CLIENT acme LIMIT 0", "RL.POLICY.SET gift EXEMPT SCOPE images CLIENT acme")
-	expectAll(t, c, "acme", "ban 0/0", "anonymous 0/5", "free-tokens 40/1005")
+	expectAll(t, c, "acme", "ban 0/0", "anonymous 40/5", "free-tokens 40/1005")
 }
 
 func TestAllWithoutAKnownTier(t *testing.T) {
 	c := usageCluster(t,
 		"RL.POLICY.SET free TIER free LIMIT 10"+daily,
-		"RL.POLICY.SET pro TIER pro LIMIT 20"+daily,
+		"RL.POLICY.SET pro TIER pro LIMIT 20 BUCKET pro"+daily,
 		"RL.CHECK alice TIER pro COST 3")
 	expectAll(t, c, "alice", "pro 3/20")
 	expectAll(t, c, "alice TIER free", "free 0/10")
