@@ -53,6 +53,15 @@ func TestDetoursOfPolicies(t *testing.T) {
 		{p + ";" + q, p + " BUCKET q;" + q, ""},
 		{p + ";" + q, p + ";q TIER b LIMIT 1 WINDOW 1d BUCKET p", ""}, // the charges of both look the same
 		{p + " BUCKET q;" + q, "p TIER a LIMIT 1 WINDOW 1m BUCKET q;q TIER b LIMIT 2 WINDOW 1m", "q 2"},
+		// Several policies have the same conditions.
+		{p, "a TIER a LIMIT 1 WINDOW 1d BUCKET p;q TIER a LIMIT 9 WINDOW 1m", ""},
+		{p, "a TIER a LIMIT 1 WINDOW 1d;q TIER a LIMIT 9 WINDOW 1m", ""},
+		{p + ";z TIER a LIMIT 7 WINDOW 7d", "q TIER a LIMIT 1 WINDOW 1d;y TIER a LIMIT 7 WINDOW 7d", "p 1"},
+		{q, "a TIER b LIMIT 2 WINDOW 1d BUCKET q;q TIER b LIMIT 7 WINDOW 7d BUCKET other", ""},
+		// The plan for everybody counts what q leaves to it.
+		{"all LIMIT 1 WINDOW 1d;" + q + " BUCKET all", "all LIMIT 1 WINDOW 1d;" + q + " MODE shadow", ""},
+		{"all LIMIT 1 WINDOW 1d;" + q + " MODE shadow", "all LIMIT 1 WINDOW 1d;" + q + " BUCKET all", ""},
+		{p + ";" + q + " BUCKET p", p + ";" + q + " MODE shadow", "p 2"},
 	} {
 		v := edited(t, exactView(t, strings.Split(test.before, ";")...), strings.Split(test.after, ";")...)
 		if got := countedAs(v, "q"); got != test.want {
@@ -79,6 +88,23 @@ func TestDetoursOfRecords(t *testing.T) {
 	for _, name := range []string{"free", "pro"} {
 		if got := countedAs(v, name); got != "pro 100" {
 			t.Errorf("a charge of %s counts as %q, want pro 100", name, got)
+		}
+	}
+}
+
+func TestDetoursPairThePoliciesOfTwoPlans(t *testing.T) {
+	const day, week = "day TIER a LIMIT 1 WINDOW 1d", "week TIER a LIMIT 7 WINDOW 7d"
+	for _, test := range []struct{ policies, want string }{
+		{day + ";" + week + ";p TIER b LIMIT 9 WINDOW 1d;q TIER b LIMIT 9 WINDOW 7d", "week 7"},
+		{day + ";" + week + ";p TIER b LIMIT 9 WINDOW 7d;q TIER b LIMIT 9 WINDOW 1d", "day 1"},
+		{week + ";p TIER b LIMIT 9 WINDOW 7d BUCKET week;q TIER b LIMIT 9 WINDOW 1d", ""},
+		{week + ";p TIER b LIMIT 9 WINDOW 1d;q TIER b LIMIT 9 WINDOW 1m", ""},
+		{week + ";q TIER b LIMIT 9 WINDOW 1m", "week 7"}, // as on a node of release 0.7.0
+		{"all LIMIT 7 WINDOW 7d;q TIER b LIMIT 9 WINDOW 1m", ""},
+	} {
+		v := withRecords(t, exactView(t, strings.Split(test.policies, ";")...), RecordChange{Name: "c", Tier: new("a")})
+		if got := countedAs(changeClient(t, v, Edit{ID: 1}, RecordChange{Tier: new("b")}), "q"); got != test.want {
+			t.Errorf("%s: got %q, want %q", test.policies, got, test.want)
 		}
 	}
 }

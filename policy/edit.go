@@ -85,7 +85,7 @@ func (v *View) policyNotes(before *View, names []string) (notes []note) {
 				add(c.Old, own, c.New.Limit)
 			}
 		}
-		if !c.Old.movesTo(c.New) {
+		if !c.Old.movesTo(c.New) || v.countsBeside(c.Old, c.New) || before.countsBeside(c.New, c.Old) {
 			continue
 		}
 		for _, onlyLimit := range []int64{0, c.New.Limit} {
@@ -97,29 +97,54 @@ func (v *View) policyNotes(before *View, names []string) (notes []note) {
 	return notes
 }
 
-// quotaChanges returns what has become of those named policies that were quotas. A deleted one counts as
-// renamed if a new one has its scope and conditions.
+// quotaChanges returns what has become of those named policies that were quotas. A policy with the scope, conditions
+// and buckets of one is its successor. Otherwise a deleted one counts as renamed if a new one has its scope and conditions.
 func (v *View) quotaChanges(before *View, names []string) (changes []Change) {
+	var olds, news []*Rule
+	for _, name := range names {
+		if old := before.Get(name); old.isQuota() {
+			olds, changes = append(olds, old), append(changes, Change{Name: name, Old: old})
+		}
+		if r := v.Get(name); r != nil {
+			news = append(news, r)
+		}
+	}
 	conditions := func(r *Rule) string {
 		return fmt.Sprintf("%q %q %q %q %q", r.Scope, r.ClientValues(), r.TierValues(), r.EndpointValues(), r.Attrs)
 	}
-	deleted := map[string]int{} // indexes of changes
-	for _, name := range names {
-		if old := before.Get(name); old != nil && IsQuota(old.Spec) {
-			if v.Get(name) == nil {
-				deleted[conditions(old)] = len(changes)
-			}
-			changes = append(changes, Change{name, old, v.Get(name)})
+	successors := map[*Rule]*Rule{}
+	pairUp(olds, news, []func(*Rule) string{
+		func(r *Rule) string { return r.keyPrefix + r.Name },
+		func(r *Rule) string { return r.keyPrefix + conditions(r) },
+		func(r *Rule) string { return r.Name },
+		func(r *Rule) string { return fmt.Sprint(conditions(r), r.kind, r.Window) },
+		func(r *Rule) string { return conditions(r) + r.kind },
+		conditions,
+	}, func(old, r *Rule) bool {
+		if old.Name == r.Name || old.keyPrefix == r.keyPrefix || before.Get(r.Name) == nil {
+			successors[old] = r
 		}
-	}
-	for _, name := range names {
-		if r := v.Get(name); len(deleted) > 0 && r != nil && before.Get(name) == nil {
-			if i, ok := deleted[conditions(r)]; ok {
-				changes[i].New = r
-			}
-		}
+		return successors[old] != nil
+	})
+	for i := range changes {
+		changes[i].New = successors[changes[i].Old]
 	}
 	return changes
+}
+
+// countsBeside reports whether another plan in the bucket of r may count the requests of other, because that is a
+// shadow or of another kind. An undo would count them twice, or not at all, if it moved units between the two.
+func (v *View) countsBeside(r, other *Rule) bool {
+	if other.Mode != Shadow && other.competesWith(r) {
+		return false
+	}
+	for plan := range v.sharing(r.BucketName()) {
+		mayMatch := plan.list(attrClient) == nil && (plan.list(attrTier) == nil || r.list(attrTier) == nil)
+		if mayMatch && plan.Name != r.Name && plan.enforcesQuota() {
+			return true
+		}
+	}
+	return false
 }
 
 // movesTo reports whether next, which may be nil, counts the same units as r in buckets that differ only in
@@ -184,7 +209,8 @@ func (v *View) clientNotes(before *View, client string, now int64) (notes []note
 	return notes
 }
 
-// planChanges pairs each policy of v that decides for a client with the one that its record in before selects.
+// planChanges pairs each policy of v that decides for a client with the most similar one of its scope that the record
+// in before selects.
 // It tries a request without an endpoint, and the endpoints of quotas; a pattern matches its own text.
 // It returns nil if both records have the same tier and attributes.
 func (v *View) planChanges(before *View, client string, now int64) (changes []Change) {
@@ -199,20 +225,27 @@ func (v *View) planChanges(before *View, client string, now int64) (changes []Ch
 		return len(endpoints) <= maxQuotaEndpoints
 	})
 	for _, endpoint := range slices.Compact(endpoints) {
-		picksBy := func(records *View) []Pick {
+		rulesBy := func(records *View) (rules []*Rule) {
 			req := Request{Client: []byte(client), Endpoint: []byte(endpoint), Now: now}
 			records.Identify(&req)
-			return slices.DeleteFunc(v.Resolve(&req, nil), func(p Pick) bool { return p.Rule == nil })
-		}
-		former := picksBy(before)
-		for _, pick := range picksBy(v) {
-			c := Change{New: pick.Rule}
-			if unlessPicked(pick.Rule, former) == nil {
-				c.Old = pick.Rule
-			} else if i := slices.IndexFunc(former, func(p Pick) bool { return p.Rule.competesWith(pick.Rule) }); i >= 0 {
-				c.Old = former[i].Rule
+			for _, pick := range v.Resolve(&req, nil) {
+				if pick.Rule != nil {
+					rules = append(rules, pick.Rule)
+				}
 			}
-			changes = append(changes, c)
+			return rules
+		}
+		added := pairUp(rulesBy(before), rulesBy(v), []func(*Rule) string{
+			func(r *Rule) string { return r.keyPrefix },
+			func(r *Rule) string { return fmt.Sprintln(r.Scope, r.kind, r.Window) },
+			func(r *Rule) string { return fmt.Sprintln(r.Scope, r.kind) },
+			func(r *Rule) string { return r.Scope },
+		}, func(old, r *Rule) bool {
+			changes = append(changes, Change{Old: old, New: r})
+			return true
+		})
+		for _, r := range added {
+			changes = append(changes, Change{New: r})
 		}
 	}
 	return changes

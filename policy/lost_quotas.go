@@ -103,9 +103,9 @@ func (v *View) quotasHiddenByAny(rules []*Rule) (quotas []*Rule) {
 	return quotas
 }
 
-func (r *Rule) enforcesQuota() bool { return r != nil && r.Mode == Enforce && IsQuota(r.Spec) }
+func (r *Rule) enforcesQuota() bool { return r.isQuota() && r.Mode == Enforce }
 
-func (r *Rule) mayLoseTo(other *Rule) bool { return other.Scope == r.Scope || other.Lifts(r) }
+func (r *Rule) mayLoseTo(other *Rule) bool { return other.MayReplace(r) || other.Lifts(r) }
 
 // namedClients returns the values of the rule's CLIENT, or nil if other names can match too.
 func (r *Rule) namedClients() (names []string) {
@@ -185,16 +185,17 @@ func (c customer) picks(v *View, r *Rule) []Pick {
 // takesQuota reports whether a customer has a quota in before, and in v neither that nor one in its place.
 func (v *View) takesQuota(before *View, quota *Rule, c customer) bool {
 	former := c.picks(before, quota)
+	continues := func(old, r *Rule) bool { return old.Name == r.Name || old.keyPrefix == r.keyPrefix }
 	had := func(r *Rule) bool {
-		return slices.ContainsFunc(former, func(p Pick) bool { return p.Rule != nil && p.Rule.Name == r.Name })
+		return slices.ContainsFunc(former, func(p Pick) bool { return p.Rule != nil && continues(p.Rule, r) })
 	}
 	isHeir := func(p Pick) bool {
 		if !p.Rule.enforcesQuota() {
 			return p.Rule != nil && p.Rule.Block && p.Rule.Scope == quota.Scope
 		}
-		return p.Rule.Name == quota.Name || !had(p.Rule)
+		return continues(quota, p.Rule) || !had(p.Rule)
 	}
-	if !had(quota) || slices.ContainsFunc(c.picks(v, quota), isHeir) {
+	if unlessPicked(quota, former) != nil || slices.ContainsFunc(c.picks(v, quota), isHeir) {
 		return false
 	}
 	next := v.Get(quota.Name) // it may have other endpoints

@@ -23,6 +23,7 @@ func TestLostQuotas(t *testing.T) {
 		{pro, "p", all},
 		{pro + " BUCKET m;f TIER free BUCKET m" + month, "p", all},
 		{pro + ";day LIMIT 5 WINDOW 1d", "p", all},
+		{"p TIER pro" + aMonth + ";day TIER pro LIMIT 5 WINDOW 1d", "p;day;daily TIER pro BUCKET day LIMIT 5 WINDOW 1d", all},
 		{pro, "p TIER gold" + month, all},
 		{pro, pro + " MODE off", all},
 		{pro, pro + " MODE shadow", all},
