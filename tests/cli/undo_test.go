@@ -20,7 +20,7 @@ const shopPolicies = `x-month: &month {window: 1mo, algo: fixed-window, anchor: 
 policies:
   - {<<: *month, name: free, bucket: monthly, limit: 1000}
   - {<<: *month, name: pro, bucket: monthly, tier: pro, limit: 5000}
-  - {<<: *month, name: team, tier: team, limit: 9000}
+  - {<<: *month, name: team, bucket: team, tier: team, limit: 9000}
 `
 
 // billingDate is the anchor of a customer. For one in 29, it passes during the mistake.

@@ -58,6 +58,9 @@ func (p *plan) command(words string) string {
 	if p.overage != "" && strings.Contains(words, monthly) { // a short window can have none
 		limit = fmt.Sprint(lowLimit, " OVERAGE ", p.overage)
 	}
+	if !strings.Contains(words, "BUCKET") { // the model has one bucket for each plan
+		words += " BUCKET " + p.name
+	}
 	return fmt.Sprintf("RL.POLICY.SET %s TIER %[1]s LIMIT %s COST price ONERROR %s %s", p.name, limit, fallback, words)
 }
 
