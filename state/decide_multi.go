@@ -34,6 +34,7 @@ type part struct {
 	trial        bool  // Ask.Trial
 	penaltyEnded bool  // the bucket has a penalty that has ended; a charge deletes it
 
+	chooses     bool  // the request is for a key that has, or may get, several buckets
 	pausedUntil int64 // the end of the last pause of a key's other buckets, or 0
 }
 
@@ -165,7 +166,10 @@ func (s *Store) peekAll(
 		p := &t.parts[i]
 		p.entry = p.slot.find(&p.address)
 		otherSpec := p.entry != nil && *s.specs.at(p.entry.bits) != p.spec
-		if p.kind.ofKey() {
+		if p.kind == keyKind && !p.chooses {
+			p.chooses = otherSpec || p.mayHaveSiblings(p.entry)
+		}
+		if p.chooses {
 			s.findOfKey(t, p)
 		} else if p.detours != nil || p.foreign || otherSpec {
 			s.useOwnWindows(&p.decideArgs, p.entry, view)
@@ -229,7 +233,7 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 		if p.penaltyEnded {
 			s.remove(new(s.locateKind(p.slot, penaltyKind, p.key)))
 		}
-		if p.kind.ofKey() {
+		if p.chooses {
 			p.ageSiblings(p.entry)
 		}
 		stored, since := &p.spec, p.now

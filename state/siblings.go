@@ -39,6 +39,14 @@ func (at *address) siblings(buf siblings) siblings {
 	return at.slot.siblings(at.hash, at.kind.trim(at.key), buf)
 }
 
+// mayHaveSiblings reports whether the key may have another bucket than e, which is the result of find.
+func (at *address) mayHaveSiblings(e *entry) bool {
+	if e == nil {
+		return at.crowded
+	}
+	return e.bits&siblingFlag != 0
+}
+
 // flagSiblings updates siblingFlag in the buckets of e's key, and reports whether there are others than e. leaving is
 // 1 if e is about to be deleted, and otherwise 0.
 func (sl *slot) flagSiblings(h uint64, e *entry, leaving int) bool {
@@ -157,7 +165,8 @@ func (s *Store) reservedIn(p *part, all siblings) *entry {
 		return nil
 	}
 	for _, e := range all {
-		if limit.SameWindows(*s.specs.at(e.bits), p.spec) && !s.specs.at(e.bits).Near(p.spec) && stateIn(e) == limit.IDInFlight {
+		stored := *s.specs.at(e.bits)
+		if limit.SameWindows(stored, p.spec) && !stored.Near(p.spec) && stateIn(e) == limit.IDInFlight {
 			return e
 		}
 	}
@@ -175,8 +184,8 @@ func (s *Store) applyPause(p *part, d *limit.Decision) {
 	}
 }
 
-// ageSiblings precedes a charge of c's bucket, which may be nil. It makes the key's other charges older, because the requests of a batch
-// have the same time.
+// ageSiblings precedes a charge of c's bucket, whose entry may be nil. It makes the key's other charges older,
+// because the requests of a batch have the same time.
 func (c *change) ageSiblings(charged *entry) {
 	const precision = 16 // of entry.charged
 	for _, e := range c.siblings(make(siblings, 0, limit.MaxBuckets)) {
@@ -186,15 +195,17 @@ func (c *change) ageSiblings(charged *entry) {
 	}
 }
 
-// buckets returns the entry of a policy's bucket, or those of a key, beginning with the one that was charged last.
+// buckets appends to buf the entry of a policy's bucket, or those of a key, beginning with the one that was charged last.
 // Those that this node has not charged since their arrival follow the others.
-func (at *address) buckets(now int64) siblings {
-	if at.kind != keyKind {
-		return slices.DeleteFunc(siblings{at.slot.find(at)}, func(e *entry) bool { return e == nil })
+func (at *address) buckets(now int64, buf siblings) siblings {
+	switch e := at.slot.find(at); {
+	case at.kind == keyKind && at.mayHaveSiblings(e):
+		buf = at.siblings(buf)
+	case e != nil:
+		buf = append(buf, e)
 	}
-	all := at.siblings(nil)
-	slices.SortStableFunc(all, func(a, b *entry) int {
+	slices.SortStableFunc(buf, func(a, b *entry) int {
 		return cmp.Or(cmp.Compare(a.bits&installedFlag, b.bits&installedFlag), cmp.Compare(b.charged(now), a.charged(now)))
 	})
-	return all
+	return buf
 }
