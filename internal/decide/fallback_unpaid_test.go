@@ -331,6 +331,9 @@ func TestFallbackKeepsTheLimitsOfAKeyApart(t *testing.T) {
 	c.Expect(0, calls, "[1 100 68 ")
 	c.Expect(0, logins+" COST 2", "[1 4 0 ")
 	c.Expect(0, "RL.REFUND "+key+" 2 100 1m", "[2 70]")
+	if reply := c.Nodes[0].Send("RL.INSPECT " + key); strings.Count(reply, "window_ms") != 3 {
+		t.Errorf("the owner has not listed both buckets: %s", reply)
+	}
 
 	c.Expect(0, logins, "[0 4 0 ")
 	c.Expect(0, calls, "[1 100 69 ")

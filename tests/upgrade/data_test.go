@@ -68,6 +68,7 @@ func (d *data) store(prefix string) {
 		{9, d.storeTargets},
 		{9, d.storePauses},
 		{10, d.storeFair},
+		{11, d.storeSeveralLimits},
 	} {
 		if d.level >= kind.level {
 			kind.store(prefix)
@@ -413,6 +414,14 @@ func (d *data) storePauses(prefix string) {
 		d.changes = append(d.changes,
 			step{request + " PAUSE 30m", paused},
 			step{"RL.ALLOW " + key + " 1000000 1s PAUSE 1ms", paused})
+	}
+}
+
+func (d *data) storeSeveralLimits(prefix string) {
+	d.t.Helper()
+	for _, key := range keys(prefix + "-limits") {
+		d.count(1000, "RL.ALLOW %s 1000 %s", key, window)
+		d.count(1000, "RL.ALLOW %s 1000 100d ALGO sliding-log", key)
 	}
 }
 
