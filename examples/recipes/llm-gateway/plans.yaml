@@ -11,14 +11,14 @@ policies:
   - {name: pro-rate, tier: pro, limit: 100, window: 1m}
   - {name: pro-key, tier: pro, per: api_key, limit: 70, window: 1m}
 
-  # Quotas. A month begins on the customer's billing date, and a shared bucket keeps its count when the plan changes.
-  - {name: free-credits, bucket: credits, tier: free, cost: price,
+  # Quotas. A month begins on the customer's billing date, and its count goes on when the plan changes.
+  - {name: free-credits, tier: free, cost: price,
      limit: 50, window: 1mo, algo: fixed-window}
-  - {name: pro-credits, bucket: credits, tier: pro, cost: price,
+  - {name: pro-credits, tier: pro, cost: price,
      limit: 2000, overage: 500, window: 1mo, algo: fixed-window}
-  - {name: free-tokens, bucket: tokens, tier: free, endpoint: POST /chat, cost: tokens,
+  - {name: free-tokens, tier: free, endpoint: POST /chat, cost: tokens,
      limit: 20000, window: 1mo, algo: fixed-window}
-  - {name: pro-tokens, bucket: tokens, tier: pro, endpoint: POST /chat, cost: tokens,
+  - {name: pro-tokens, tier: pro, endpoint: POST /chat, cost: tokens,
      limit: 200000, overage: unlimited, window: 1mo, algo: fixed-window}
 
   # Answers in flight.
