@@ -13,7 +13,7 @@ import (
 // the kinds in keyKinds, and all have the key's hash. Any of them may be missing. The functions need the slot locked.
 
 // keyKinds are the places of a key's buckets. A new bucket takes the first that is free.
-var keyKinds = [limit.MaxBuckets]kind{keyKind, secondKind, thirdKind, fourthKind} //nolint:gochecknoglobals // read-only
+var keyKinds = [limit.MaxBuckets]kind{keyKind, secondKind, thirdKind, fourthKind}
 
 // siblings are the buckets of one key.
 type siblings []*entry
