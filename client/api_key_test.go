@@ -33,7 +33,7 @@ func withPlans(t *testing.T, more ...client.Policy) (*server, *client.Client) {
 	t.Helper()
 	s, c := withPolicies(t, nil, append(more,
 		client.Policy{Name: "anonymous", Limit: yearly(1)},
-		client.Policy{Name: "pro", Tier: "pro", Limit: yearly(3)},
+		client.Policy{Name: "pro", Tier: "pro", Bucket: "paid", Limit: yearly(3)},
 	)...)
 	setRecord(t, c, client.RecordChange{Name: "acme", Tier: new("pro"), AddKeys: []string{"s3cret-1", "s3cret-2"}})
 	return s, c

@@ -31,7 +31,7 @@ func mistakes() map[string]mistake {
 		"an anchor that comes soon":    {month, func(o *owner) uint64 { return o.record("pro", "2026-01-10T12:01") }},
 		"no record, a shared bucket":   {month + " TIER pro; free WINDOW 1mo LIMIT 500 BUCKET p", deletion},
 		"no record, separate buckets":  {month + " TIER pro; free WINDOW 1mo LIMIT 500", deletion},
-		"no record, a limit by minute": {month + " TIER pro; free WINDOW 1m", deletion},
+		"no record, a limit by minute": {month + " TIER pro SCOPE s; free WINDOW 1m SCOPE s", deletion},
 	}
 	for algorithm := range limit.Concurrency {
 		all[algorithm.String()] = mistake{"p WINDOW 30d ALGO " + algorithm.String(), applying(typo)}

@@ -257,7 +257,7 @@ func TestPoliciesAndVisitorsCauseNoError(t *testing.T) {
 - {name: all, limit: 9, window: 1h}
 - {name: jobs, scope: jobs, limit: 1, window: 1h, algo: concurrency}
 - {name: queue, tier: queue, limit: 1, window: 1h, burst: 3, algo: leaky-bucket}
-- {name: tokens, tier: llm, limit: 9, window: 1h, cost: tokens}
+- {name: tokens, tier: llm, priority: 1, limit: 9, window: 1h, cost: tokens}
 - {name: agent, per: agent, priority: 1, limit: 5, window: 1h}
 - {name: last, attr: {last: v}, limit: 0}
 `, []step{
