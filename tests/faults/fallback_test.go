@@ -141,7 +141,7 @@ func TestFallbackSharesWhatRemains(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		s := newTestCluster(t, nil, "--on-error", "local")
 		survivor := s.Nodes[0]
-		survivor.Do(t, "RL.POLICY.SET login TIER login LIMIT 1 WINDOW 10ms PENALTY 1h")
+		survivor.Do(t, "RL.POLICY.SET login TIER login PRIORITY 1 LIMIT 1 WINDOW 10ms PENALTY 1h")
 		s.newQuotas(t, 0, "")
 		own := s.ClientOf(t, survivor)
 		c := harness.Dial(t, survivor.Addr, nil)

@@ -46,9 +46,9 @@ type hold struct{ from, until time.Time }
 func (s *testCluster) callWithIDs(t *testing.T, client string) *idLoad {
 	t.Helper()
 	if !s.Nodes[0].HasPolicy("holders", maxHolders) {
-		s.Nodes[0].Do(t, "RL.POLICY.SET retried TIER retried LIMIT 1000000 WINDOW 366d "+loosely)
+		s.Nodes[0].Do(t, "RL.POLICY.SET retried TIER retried PRIORITY 1 LIMIT 1000000 WINDOW 366d "+loosely)
 		s.Nodes[0].Do(t, fmt.Sprintf("RL.POLICY.SET settled TIER settled LIMIT %d WINDOW 1s %s", testLimit, strictly))
-		s.Nodes[0].Do(t, fmt.Sprintf("RL.POLICY.SET holders TIER holders LIMIT %d WINDOW %s ALGO concurrency %s", maxHolders, holderLease, strictly))
+		s.Nodes[0].Do(t, fmt.Sprintf("RL.POLICY.SET holders TIER holders PRIORITY 1 LIMIT %d WINDOW %s ALGO concurrency %s", maxHolders, holderLease, strictly))
 		harness.WaitPolicy(t, s.Nodes, "holders")
 	}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -32,7 +32,7 @@ func cutFromLeader(t *testing.T, n *harness.Node, others []*harness.Node) func()
 
 func (s *slowCluster) allowMallory() {
 	s.t.Helper()
-	s.first.Do(s.t, "RL.POLICY.SET plenty CLIENT mallory LIMIT 1000 WINDOW 1s ONERROR open")
+	s.first.Do(s.t, "RL.POLICY.SET plenty CLIENT mallory PRIORITY 1 LIMIT 1000 WINDOW 1s ONERROR open")
 	harness.WaitPolicy(s.t, s.Nodes, "plenty")
 	<-time.After(time.Second)
 }

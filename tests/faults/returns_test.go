@@ -147,7 +147,7 @@ func TestChangesDuringGap(t *testing.T) {
 	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {
 		s := newTestClusterOf(t, 5, nil)
-		s.Nodes[0].Do(t, "RL.POLICY.SET login TIER login LIMIT 1 WINDOW 1s PENALTY 1h")
+		s.Nodes[0].Do(t, "RL.POLICY.SET login TIER login PRIORITY 1 LIMIT 1 WINDOW 1s PENALTY 1h")
 		q := s.newQuotas(t, 300, loosely)
 		q.useAll(s.Nodes[0], 7)
 		for range 2 {

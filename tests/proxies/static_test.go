@@ -23,7 +23,7 @@ func TestFirstPoliciesAndStaticFiles(t *testing.T) {
 	enforced := regexp.MustCompile(`(?m)^.*mode: shadow.*\n`).ReplaceAllString(string(shadows), "")
 	node := harness.StartServer(t, harness.ProxyFlags()...)
 	// In the longer window, no unit returns during the test.
-	apply(t, node, "policies", servertest.WriteFile(t, "limits.yaml", strings.ReplaceAll(enforced, "window: 1m", "window: 366d")))
+	apply(t, node, "policies", servertest.WriteFile(t, "limits.yaml", strings.ReplaceAll(enforced, "window: 1m", "window: 23h")))
 	s := caddy().start(t, node.HTTPAddr)
 	visit := func(line string) request { return request{line: line, from: "127.0.1.1"} }
 

@@ -28,7 +28,7 @@ func TestTyposAreReportedEverywhere(t *testing.T) {
 	logged("p")
 	logged("p")
 	servertest.ExpectPut(t, url+"/v1/policies?dry_run=true", misspelled, 200, `"warnings": ["policy p (line 6): CLIENT`)
-	servertest.ExpectPut(t, url+"/v1/policies/q", servertest.SavedForms(`{"limit": 1.0, "window": "1h30m", "per": "none"}`)["UTF-16LE"], 201, "use PER -")
+	servertest.ExpectPut(t, url+"/v1/policies/q", servertest.SavedForms(`{"limit": 900.0, "window": "1h30m", "per": "none"}`)["UTF-16LE"], 201, "use PER -")
 	logged("q")
 	c.Expect(t, "RL.POLICY.SET r LIMIT 1 WINDOW 1s TIER *", ":")
 	logged("r")

@@ -23,10 +23,10 @@ policies:
   - {name: login, endpoint: POST /login, limit: 1, window: 365d}
   - {name: search, scope: search, endpoint: /search, per: [client, query.q], limit: 1, window: 365d}
   - {name: cafe, endpoint: /café, limit: 1, window: 365d}
-  - {name: gold, tier: gold, limit: 10, window: 365d}
+  - {name: gold, tier: gold, bucket: gold, limit: 10, window: 365d}
   - {name: teams, endpoint: /teams, per: team, limit: 1, window: 365d}
   - {name: blocked, scope: blocks, attr: {address: 203.0.113.0/24}, limit: 0}
-  - {name: inner, tier: inner, limit: 3, window: 365d}
+  - {name: inner, tier: inner, bucket: inner, limit: 3, window: 365d}
   - {name: work, endpoint: /work, limit: 1, window: 1h, algo: concurrency}
   - {name: paced, endpoint: /paced, limit: 1, window: 500ms, burst: 5, algo: leaky-bucket}
   - {name: month, endpoint: /month, limit: 1000, window: 1mo, algo: fixed-window}
