@@ -3,13 +3,11 @@ package buckets
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/limit"
-	"github.com/rlserver/rlserver/state"
 )
 
 // InspectBucket implements ops.Buckets.
@@ -78,14 +76,13 @@ func (s *Service) peekBucket(ctx context.Context, bucket owner.Bucket, found *bu
 }
 
 // inspectStored fills found as RL.INSPECT does, for a bucket whose limit only its owner knows.
-// Of a key's buckets, it takes the one with the fewest units left.
 func (s *Service) inspectStored(ctx context.Context, bucket owner.Bucket, found *bucketname.State) error {
 	op := owner.InspectAll(bucket)
 	if err := s.ask(ctx, op); err != nil || !op.Found {
 		found.Decision = limit.Decision{Allowed: 1, Limit: found.Spec.Burst, Remaining: found.Spec.Burst}
 		return err
 	}
-	info := slices.MinFunc(op.All(), func(a, b state.Info) int { return cmp.Compare(a.Remaining, b.Remaining) })
+	info := op.Emptiest()
 	if info != op.Info {
 		op.WaitMS = 0 // it is that of another bucket
 	}
