@@ -168,19 +168,20 @@ func newSearch(o orders, maxCompared int) *search {
 
 func (s *search) exhausted() bool { return s.compared > s.maxCompared }
 
-// scan appends to all the first combinations of tree that are wanted, at most one more than a warning
-// names. It begins at from, and ends at the first one that is not inRange.
+// scan appends to all a wanted combination of each of the first policies in tree, at most one more than a
+// warning names. It begins at from, and ends at the first one that is not inRange.
 func (s *search) scan(all []*combination, tree combinationTree, from *combination, inRange, wanted func(*combination) bool) []*combination {
-	enough := len(all) + maxNamed + 1
+	first := len(all)
 	combinationsIn(tree).Ascend(from, func(other *combination) bool {
 		if !inRange(other) {
 			return false
 		}
 		s.compared++
-		if wanted(other) {
+		repeated := slices.ContainsFunc(all[first:], func(c *combination) bool { return c.rule == other.rule })
+		if !repeated && wanted(other) {
 			all = append(all, other)
 		}
-		return len(all) < enough
+		return len(all)-first <= maxNamed
 	})
 	return all
 }
@@ -214,7 +215,7 @@ func (c *combination) below() span {
 }
 
 // overlapping returns other policies of a scope, a span and a role that can match a request that c matches, by
-// precedence. It omits some if it has found more combinations than a warning names, or if the search is exhausted.
+// precedence. It omits some if it has found more than a warning names, or if the search is exhausted.
 // If c names one client, the policies of other single clients cost nothing.
 func (s *search) overlapping(c *combination, scope string, in span, role role) (all []*combination) {
 	wanted := func(other *combination) bool {

@@ -37,6 +37,10 @@ func TestTogether(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s", strings.Join(got, "\n"))
 	}
+	got = Together(setOf(t, "a"+rate+" PER -", "b"+rate+" TIER 1 TIER 2 TIER 3 TIER 4 TIER 5 TIER 6 TIER 7", "c"+daily))
+	if got[0] != "a applies together with b and c." {
+		t.Errorf("beside a list: %q", got)
+	}
 	got = Together(append(setOf(t, "all"+rate), numbered(t, 500, "c#"+rate+" CLIENT c#")...))
 	if len(got) != maxDescribed || got[0] != "c0 replaces all." || !strings.Contains(got[len(got)-1], "from c19 on") {
 		t.Errorf("many policies: %q", got)
