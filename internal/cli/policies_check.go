@@ -18,7 +18,7 @@ import (
 const checkHelp = `FILE is YAML or JSON; use - for standard input. The output says which policies
 replace each other, and which apply together. Warnings go to standard error.
 They change the exit code only with --strict. That accepts the hints about
-names such as ip, which your application may send as attributes.
+names such as remote_addr, which your application may send as attributes.
 
 Examples:
   rlserver policies check policies.yaml
