@@ -34,11 +34,11 @@ func checkPolicies(c *call) action {
 		if err != nil {
 			return err
 		}
+		file.printTogether(c.Stdout)
 		serious := slices.DeleteFunc(file.warnings, func(w policy.Warning) bool { return w.Hint })
 		if strict && len(serious) > 0 {
 			return fmt.Errorf("%s has %s, and --strict allows none", file.name, display.Plural(len(serious), "warning"))
 		}
-		file.printTogether(c.Stdout)
 		fmt.Fprintf(c.Stdout, "%s is ok (policies: %d)\n", file.name, len(file.policies))
 		return nil
 	}

@@ -93,6 +93,9 @@ func TestTighterGeneralLimitIsShownEverywhere(t *testing.T) {
 		if exit != 1 || !strings.Contains(output, advice) || !strings.Contains(output, "`priority: -1`") {
 			t.Errorf("--strict exits with %d: %s", exit, output)
 		}
+		if !strings.Contains(output, "pro replaces anonymous, and applies together with per-ip.") {
+			t.Errorf("a failed check does not say what applies together: %s", output)
+		}
 		if got := passing(t, all[1], 30, "ada TIER pro ADDRESS 192.0.2.1"); got != 20 {
 			t.Errorf("%d pass, want 20", got)
 		}
