@@ -20,7 +20,7 @@ func blockedNetwork(n int) string { return fmt.Sprintf("%d.%d.%d", 10+n>>16, n>>
 func conditionsFile(first int) string {
 	var file strings.Builder
 	file.WriteString(`policies:
-  - {name: everybody, limit: 1000, window: 366d}
+  - {name: everybody, limit: 100000, window: 366d}
   - {name: office, exempt: true, attr: {address: [198.51.100.0/24, "2001:db8:1::/48"]}}
   - {name: logins, endpoint: "/login*", per: address, prefix4: 24, limit: 100, window: 366d}
   - name: abuse
