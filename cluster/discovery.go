@@ -103,7 +103,8 @@ func (j *joiner) pollPeer(ctx context.Context, from string, p *peer) (m peerStat
 		}
 		defer c.Close()
 	}
-	text, err := json.Marshal(statusRequest{Addr: n.cfg.Bus.Addr, Nonce: n.raft.Nonce(), Join: j.wantsToJoin(), IsMember: j.isMember(), Replace: j.mayReplace()})
+	joins := j.wantsToJoin()
+	text, err := json.Marshal(statusRequest{Addr: n.cfg.Bus.Addr, Nonce: n.raft.Nonce(), Join: joins, IsMember: j.isMember(), Replace: j.mayReplace()})
 	if err != nil {
 		return m, err
 	}
@@ -126,7 +127,9 @@ func (j *joiner) pollPeer(ctx context.Context, from string, p *peer) (m peerStat
 		p.gateways.Store(&m.Gateways)
 		p.leaseInfo.Store(&m.Lease)
 		p.nonce.Store(m.Nonce)
-		p.drift.record(reading{process: m.Nonce, peerTime: m.Clock, sent: asked, arrived: arrived})
+		if !joins { // that reply may wait for an election, and as a baseline it would hide a drift for up to a minute
+			p.drift.record(reading{process: m.Nonce, peerTime: m.Clock, sent: asked, arrived: arrived})
+		}
 		p.lastReply.Store(n.now().UnixNano())
 	}
 	return m, nil

@@ -56,7 +56,7 @@ func (s *testCluster) expectOneLost(t *testing.T) {
 	}
 }
 
-// TestFaultClockTooFast checks that every node reports a clock that drifts too much.
+// TestFaultClockTooFast checks that every node reports a clock that drifts too much, soon after the start.
 func TestFaultClockTooFast(t *testing.T) {
 	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {
@@ -66,8 +66,8 @@ func TestFaultClockTooFast(t *testing.T) {
 			}
 		})
 		for _, n := range s.Nodes {
-			servertest.Eventually(t, n.Name+" reports clock drift", func() bool {
-				<-time.After(time.Second) // the estimate needs many seconds, and each scrape is costly
+			servertest.Within(t, 5*time.Second, n.Name+" reports clock drift", func() bool {
+				<-time.After(time.Second) // the nodes compare their clocks once a second, and each scrape is costly
 				_, metrics := servertest.HTTPGet(t, "http://"+n.AdminAddr+"/metrics", "", "")
 				_, metrics, _ = strings.Cut(metrics, "\nrlserver_clock_drift_ratio ")
 				var ratio float64
