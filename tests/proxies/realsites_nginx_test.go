@@ -165,7 +165,11 @@ func startHeaderReader(t *testing.T, protocol string) (addr string, seen chan st
 	t.Helper()
 	seen = make(chan string, 1)
 	if protocol == "grpc" {
-		app := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { seen <- fmt.Sprint(r.Header) }))
+		app := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			// nginx ends even an empty body with a frame. If the answer came first, Go would reset the stream.
+			_, _ = io.Copy(io.Discard, r.Body)
+			seen <- fmt.Sprint(r.Header)
+		}))
 		app.Config.Protocols = new(http.Protocols)
 		app.Config.Protocols.SetUnencryptedHTTP2(true)
 		app.Start()
