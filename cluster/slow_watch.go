@@ -36,9 +36,7 @@ type slowWatch struct {
 	measured atomic.Pointer[fitness.Report] // in the last round; never nil
 	own      atomic.Pointer[[]byte]         // this node's encoded condition; empty in the first round
 
-	// Only run uses these fields.
-	cpu      fitness.CPUMeter
-	policies *raftfsm.View // the first view seen with the current policies, records and domains
+	cpu fitness.CPUMeter // only run uses it
 }
 
 func newSlowWatch(n *Node) *slowWatch {
@@ -152,10 +150,6 @@ func (w *slowWatch) endRound(contact discovery.Contact) {
 	}
 	n.endCallRound()
 	own.Late = n.lateForRequests()
-	if last := w.policies; last == nil || last.Policies != view.Policies || last.Domains != view.Domains {
-		w.policies = view
-	}
-	own.Policies = w.policies.Index
 	w.measured.Store(own)
 	if text, err := json.Marshal(condition{Report: *w.report(view), Contact: contact}); err == nil {
 		w.own.Store(&text)
@@ -175,7 +169,7 @@ func (w *slowWatch) measureLoad() *fitness.Report {
 // report returns this node's report. It has these fields also on a node that sends no pings.
 func (w *slowWatch) report(view *raftfsm.View) *fitness.Report {
 	own := *w.measured.Load()
-	own.Applied, own.HasLeader = view.Index, w.n.raft.Leader() != ""
+	own.Applied, own.Policies, own.HasLeader = view.Index, view.PoliciesIndex, w.n.raft.Leader() != ""
 	if syncs := w.n.cfg.Syncs; syncs != nil {
 		own.Syncs = syncs()
 	}

@@ -74,6 +74,18 @@ func TestUncalledNodeRefusesWithOldPolicies(t *testing.T) {
 	}
 }
 
+// The node is cut off just after a change has reached it. The Raft log entry that it misses changes no policy.
+func TestUncalledNodeDecidesWithCurrentPolicies(t *testing.T) {
+	withSlowCluster(t, func(t *testing.T, s *slowCluster) {
+		s.blockMallory()
+		harness.WaitPolicy(t, s.Nodes, "stop")
+		s.sicken(cutFromLeader)
+		s.first.Do(t, "RL.SLOT.REBALANCE off")
+		<-time.After(3*time.Second + refusesWithin)
+		s.expectReplies(s.sick, "mallory", "[:0 ")
+	})
+}
+
 func TestGatewayLeavesNodeWithOldPolicies(t *testing.T) {
 	secret := []string{"--gateway-secret-file", servertest.WriteFile(t, "secret", strings.Repeat("g", 32))}
 	withSlowCluster(t, func(t *testing.T, s *slowCluster) {
