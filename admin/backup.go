@@ -57,14 +57,13 @@ func (s *Server) restore(w http.ResponseWriter, r *http.Request) error {
 	return respond(w, report, err)
 }
 
-// streamWriter sends a response that may take longer than writeTimeout, as long as the client reads.
+// streamWriter sends each part of a response at once.
 type streamWriter struct {
 	w http.ResponseWriter
 }
 
 // Write implements io.Writer.
 func (s streamWriter) Write(b []byte) (int, error) {
-	allowSlowResponse(s.w)
 	n, err := s.w.Write(b)
 	if err != nil {
 		return n, fmt.Errorf("the client stopped reading: %w", err)

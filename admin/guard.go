@@ -31,7 +31,9 @@ func (c *refusals) counts() []Count {
 // cross-origin request. Except for changes of policies or records and the status page's forms, it must
 // also be a GET or HEAD without a body. A path that lists its own methods sends its own 405.
 func (s *Server) guard(next *http.ServeMux) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return http.HandlerFunc(func(untimed http.ResponseWriter, r *http.Request) {
+		w := timedWriter{untimed}
+		defer w.renewDeadline() // for what is still buffered
 		setSecurityHeaders(w.Header())
 		switch {
 		case !s.hostAllowed(r):
@@ -153,7 +155,7 @@ func (s *Server) require(need rights, next http.Handler) http.Handler {
 			s.refused.auth.Add(1)
 			writeText(w, http.StatusForbidden, "this user does not have permission for this request")
 		default:
-			s.challenge(w, r, hasCredentials, "a valid user name and password are required")
+			s.challenge(w, r, hasCredentials, "the password of the user admin, or of another user, is required")
 		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"embed"
 	"html/template"
 	"net/http"
+	"regexp"
 	"strings"
 	"time"
 
@@ -35,8 +36,16 @@ func parseTemplates() *template.Template {
 		"seconds": func(n int64) string { return display.Duration(time.Duration(n) * time.Second) },
 
 		"previous": ops.DescribePrevious, "used": ops.DescribeUsed, "overage": display.Overage,
-		"entrance": describeEntrance, "plain": history.InPlainWords,
+		"entrance": describeEntrance, "plain": history.InPlainWords, "code": withCode,
 	}).ParseFS(web, "web/*.html"))
+}
+
+var backquoted = regexp.MustCompile("`([^`]+)`")
+
+// withCode returns a message as HTML, with the text between backticks as code.
+func withCode(message string) template.HTML {
+	escaped := template.HTMLEscapeString(message)
+	return template.HTML(backquoted.ReplaceAllString(escaped, "<code>$1</code>")) //nolint:gosec // it is escaped
 }
 
 // ranking is a list of the most denied or most requested buckets and keys.
@@ -66,9 +75,6 @@ func viewName(r *http.Request) string {
 
 // render responds with the named template. failed is the error of a form's action, or nil.
 func (p *page) render(w http.ResponseWriter, r *http.Request, name string, failed error) {
-	if asksForPlan(r) { // that of a large import takes seconds
-		allowSlowResponse(w)
-	}
 	v, status := p.server.view(r), http.StatusOK
 	if failed != nil {
 		v.Failed, status = failed.Error(), statusOf(failed)
@@ -161,14 +167,17 @@ func (s *Server) view(r *http.Request) *view {
 	if !live {
 		v.History = s.newHistoryView(r, q.Subject)
 	}
-	v.LiveURL = liveURL(name, q, v.Client)
+	v.LiveURL = liveURL(r, name, q, v.Client)
 	return v
 }
 
 // liveURL returns the URL that refreshes a view. It must have every parameter that changes an element with data-live.
-func liveURL(name string, q ops.Question, client *clientPanel) string {
+func liveURL(r *http.Request, name string, q ops.Question, client *clientPanel) string {
 	query := q.Subject.Query()
 	query.Set("view", name)
+	for _, result := range []string{"done", "n", "had"} { // see resultQuery
+		query[result] = r.URL.Query()[result]
+	}
 	if q.TypedKey {
 		query.Set(typedKeyParameter, "1")
 	}

@@ -31,7 +31,8 @@ func (p *page) formRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("/login", func(w http.ResponseWriter, r *http.Request) {
 		// A browser asks for another password only after a 401, so a reader must not get 403 here.
 		if visitor, hasCredentials := s.permissions(r); visitor.Role < RoleAdmin {
-			s.challenge(w, r, hasCredentials && visitor.Role == RoleNobody, "the name and password of a user with @admin are required")
+			s.challenge(w, r, hasCredentials && visitor.Role == RoleNobody,
+				"the password of the user admin, or of another user with @admin, is required")
 			return
 		}
 		http.Redirect(w, r, searchOf(r).URL("/"), http.StatusSeeOther)
@@ -85,12 +86,20 @@ func (p *page) postWith(action ops.Action, act actor) apiHandler {
 		case !s.postsForm(r):
 			return respond(w, result, err)
 		case err != nil:
-			p.render(w, r, "page.html", fmt.Errorf("%s failed: %w", action, err))
+			p.render(w, r, "page.html", formError(action, err))
 		default:
 			http.Redirect(w, r, s.pageSearch(r).Subject.URL("/")+resultQuery(action, &result), http.StatusSeeOther)
 		}
 		return nil
 	}
+}
+
+// formError returns what the page says after a form's error.
+func formError(action ops.Action, err error) error {
+	if ops.KindOf(err) == ops.OutcomeUnknown {
+		return fmt.Errorf("%s may still take effect, so check the History later: %w", action, err)
+	}
+	return fmt.Errorf("%s failed: %w", action, err)
 }
 
 // act reads the subject and the body of r, and runs an action.
@@ -105,6 +114,7 @@ func (s *Server) act(w http.ResponseWriter, r *http.Request, action ops.Action) 
 	}
 	if question.ByForm = s.postsForm(r); question.ByForm {
 		question.Confirmed = r.PostFormValue("used")
+		question.ShownBlocks = r.PostFormValue("blocks")
 	}
 	return s.ops.Act(r.Context(), s.caller(r), action, question, body)
 }

@@ -27,7 +27,8 @@ func (s *Server) readForm(w http.ResponseWriter, r *http.Request) (url.Values, e
 	return form, cmp.Or(err, badForm, refuseDryRun(r))
 }
 
-// grantByForm stores a grant. Changed in its result is the units of the grant that it has replaced.
+// grantByForm stores a grant, unless that has changed since the form was shown. Changed in its result is the units
+// of the grant that it has replaced.
 func (s *Server) grantByForm(w http.ResponseWriter, r *http.Request, action ops.Action) (adminapi.ActionResult, error) {
 	caller, client := s.caller(r), searchOf(r).Client
 	form, err := s.readForm(w, r)
@@ -38,8 +39,9 @@ func (s *Server) grantByForm(w http.ResponseWriter, r *http.Request, action ops.
 	if err != nil {
 		return adminapi.ActionResult{}, s.ops.Refuse(caller, action, client, err)
 	}
+	shown, _ := input.Int(form.Get("granted")) // without it, the form replaces no grant
 	granted, err := ops.Wait(r.Context(), func(done func(ops.Granted, error)) {
-		s.ops.Grant(caller, client, form.Get("quota"), units, done)
+		s.ops.ReplaceGrant(caller, client, form.Get("quota"), units, &shown, done)
 	})
 	return adminapi.ActionResult{Changed: granted.Previous}, err
 }

@@ -98,7 +98,7 @@ func TestPageHasNoInlineCode(t *testing.T) {
 func TestViews(t *testing.T) {
 	s := New(config(newFakeNode()))
 	views := map[string][]string{
-		"/":         {"Decisions per second", "Nobody was denied.", "node-1 cannot save its buckets"},
+		"/":         {"Decisions per second", "Nobody was denied."},
 		"/policies": {"No policies.", "Nobody is blocked."},
 		"/clients":  {"No client records.", "Busiest"},
 		"/nodes": {

@@ -25,12 +25,10 @@ type undoPanel struct {
 // undoURL returns the link to the plan for a change.
 func undoURL(id uint64) string { return fmt.Sprintf("%s?id=%d&confirm=undo", historyPath, id) }
 
-func asksForPlan(r *http.Request) bool { return r.URL.Query().Get("confirm") == "undo" }
-
 // newUndoPanel plans the undo that r asks for. It returns nil if r asks for none.
 func (s *Server) newUndoPanel(r *http.Request) *undoPanel {
 	id, _ := idParameter(r, "id") // the list reports a bad ID
-	if id == 0 || !asksForPlan(r) {
+	if id == 0 || r.URL.Query().Get("confirm") != "undo" {
 		return nil
 	}
 	incomplete, _ := boolParameter(r, adminapi.IncompleteParameter) // any other value leaves the refusal
@@ -51,7 +49,7 @@ func (p *undoPanel) FormURL() string {
 func (p *page) postUndo(w http.ResponseWriter, r *http.Request) {
 	result, err := p.server.undoByForm(w, r)
 	if err != nil {
-		p.render(w, r, "page.html", fmt.Errorf("%s failed: %w", ops.Undo, err))
+		p.render(w, r, "page.html", formError(ops.Undo, err))
 		return
 	}
 	http.Redirect(w, r, fmt.Sprintf("%s?undone=%d&by=%d", historyPath, result.Of.ID, result.ID), http.StatusSeeOther)

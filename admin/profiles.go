@@ -40,10 +40,6 @@ func serveProfiles(w http.ResponseWriter, r *http.Request) {
 	wait := func(d time.Duration) {
 		ctx, cancel := context.WithTimeout(r.Context(), d)
 		defer cancel()
-		end, _ := ctx.Deadline()
-		// Extend the response deadline past the end of the profile. If extending fails, only a long
-		// profile is cut short.
-		_ = http.NewResponseController(w).SetWriteDeadline(end.Add(writeTimeout))
 		<-ctx.Done()
 	}
 

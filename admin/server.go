@@ -66,11 +66,29 @@ const (
 const (
 	readHeaderTimeout = 5 * time.Second
 	readTimeout       = 10 * time.Second
-	writeTimeout      = 10 * time.Second
+	writeTimeout      = time.Minute // for each write of a response
 	idleTimeout       = 30 * time.Second
 	maxHeaderBytes    = 16 << 10
 	maxConns          = 256
 )
+
+// timedWriter limits the time of each write. http.Server.WriteTimeout would also count the wait for the cluster,
+// and then drop the response. A browser repeats such a POST unasked, until a majority is back to store it.
+type timedWriter struct{ http.ResponseWriter }
+
+// Write implements io.Writer.
+func (w timedWriter) Write(b []byte) (int, error) {
+	w.renewDeadline()
+	return w.ResponseWriter.Write(b)
+}
+
+// Unwrap is for http.ResponseController.
+func (w timedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w timedWriter) renewDeadline() {
+	deadline := time.Now().Add(writeTimeout)                     //nolint:forbidigo // a socket needs the real time, not the node's date
+	_ = http.NewResponseController(w).SetWriteDeadline(deadline) // fails only if the client has disconnected
+}
 
 // Server is the admin HTTP server of one node.
 type Server struct {
@@ -97,7 +115,6 @@ func New(cfg Config) *Server {
 		Handler:           s.guard(s.routes()),
 		ReadHeaderTimeout: readHeaderTimeout,
 		ReadTimeout:       readTimeout,
-		WriteTimeout:      writeTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		BaseContext:       func(net.Listener) context.Context { return s.ctx },

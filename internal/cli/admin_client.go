@@ -57,7 +57,7 @@ func (r *adminClient) flags(fs *pflag.FlagSet) {
 		fs.Lookup(name).Usage += "; also set by $" + variableOf(name)
 	}
 	fs.Var((*config.Duration)(&r.timeout), "timeout",
-		"maximum `time` to wait for each response; unless set, 1m for a large file")
+		"maximum `time` to wait for each response; unless set, 1m for a change")
 }
 
 // open validates all flags, reads the password and certificate files, and creates the HTTP client.

@@ -55,7 +55,7 @@ func (f *blockFlags) register(c *call, what string) {
 	c.flags.Func("select", "a `part` of a JSON file: a key such as hooks, or a field such as service=S3,EC2; "+
 		"if repeated, an entry needs one value of each field", f.Selected.Add)
 	c.encodingFlag(&f.encoding, "the list")
-	c.boolFlag(&f.AllowWide, "allow-wide", "accept a list that looks too wide, as with 203.0.113.0/2")
+	c.boolFlag(&f.AllowWide, "allow-wide", "accept a range or a list that looks too wide, as with 203.0.113.0/2")
 	c.boolFlag(&f.body.DryRun, "dry-run", "check the list and count its changes, but change nothing")
 }
 
@@ -74,12 +74,11 @@ func block(c *call) action {
 			return c.wrongArguments("one client, address or range, or else --from FILE")
 		case who.Policy != "" && who.Bucket == "":
 			return errors.New("--policy needs --bucket; a block denies all requests, not only those of one policy")
-		case f.AllowWide && f.from == "":
-			return errors.New("--allow-wide needs --from FILE; for one range, write --range")
 		case (len(f.Selected) > 0 || f.body.DryRun) && f.from == "":
 			return errors.New("--select and --dry-run need --from FILE")
-		case len(c.words) == 1 && isHuge(about.Range):
-			return fmt.Errorf("%[1]s is a large part of all addresses; if you mean that, write --range %[1]s", about.Range)
+		}
+		if err := address.CheckWide(address.Plain(about.Range)); err != nil && !f.AllowWide { // older nodes do not check
+			return fmt.Errorf("%w; --allow-wide accepts any range but /0", err)
 		}
 		return f.send(ctx, c, adminapi.BlockPath, about)
 	}
@@ -150,12 +149,6 @@ func notEmpty(value *string) func(string) error {
 		*value = text
 		return nil
 	}
-}
-
-// isHuge reports whether text is a range that is more likely a visitor's trap than an operator's wish.
-func isHuge(text string) bool {
-	network, ok := address.ParseRange(text)
-	return ok && network.Bits() < 8 || address.CheckCutOff(text) != nil
 }
 
 const unblockHelp = `WHO is a client, an address or a CIDR range. A block that also applies to

@@ -23,7 +23,7 @@ func TestPolicyPasswords(t *testing.T) {
 	apply := func(environment map[string]string, words ...string) outcome {
 		return runPolicyWords(t, environment, document("a 1"), append([]string{"apply", "-", "--url", h.url}, words...)...)
 	}
-	apply(nil).expect(t, 1, "", "answers 401: a valid user name and password are required: set --user, and --password-file or RLSERVER_CLI_PASSWORD")
+	apply(nil).expect(t, 1, "", "answers 401: the password of the user admin, or of another user, is required: set --user, and --password-file or RLSERVER_CLI_PASSWORD")
 	apply(nil, "--password-file", wrong).expect(t, 1, "", `the server rejects user "admin" with this password`)
 	apply(nil, "--password-file", readers, "--user", "reader").expect(t, 1, "", "answers 403: this user does not have permission for this request (apply needs the ACL category @admin")
 	if have := h.policies.names(); have != "" {

@@ -29,7 +29,7 @@ type subjectFlags struct {
 
 // register adds the flags that name one subject.
 func (s *subjectFlags) register(fs *pflag.FlagSet) {
-	fs.StringVar(&s.Client, "client", "", "in place of WHO: a client's `name`, even if it looks like a range")
+	fs.StringVar(&s.Client, "client", "", "in place of WHO: a client's `name`, even if it looks like a range or has a port")
 	fs.StringVar(&s.Range, "range", "", "in place of WHO: an address or a CIDR `range`")
 	fs.StringVar(&s.query, "query", "", "in place of WHO: the `query` of a link on the status page, which can "+
 		"hold any bytes")
@@ -53,7 +53,7 @@ func (s *subjectFlags) registerRequest(fs *pflag.FlagSet) {
 }
 
 func (s *subjectFlags) setAddress(text string) error {
-	addr, ok := address.Parse(text)
+	addr, ok := address.Parse(address.Plain(text))
 	if !ok || s.address.IsValid() {
 		return errors.New("want one IP address, such as 192.0.2.7")
 	}
@@ -138,8 +138,11 @@ func (s *subjectFlags) subject(words []string) (_ adminapi.Subject, ok bool) {
 	case s.Bucket != "" && s.Policy == "" && given == 0:
 		about.Key = about.Bucket
 		about.Bucket = ""
+	case address.Plain(s.Client) != s.Client && !s.address.IsValid(): // the attribute keeps the name as it is
+		exact := input.FormatPairs([]input.Pair{{Key: address.Attr, Value: s.Client}})
+		about.Attrs = strings.TrimSpace(about.Attrs + " " + exact)
 	case len(words) == 0:
-	case adminapi.MeansRange(words[0]):
+	case adminapi.MeansRange(address.Plain(strings.TrimSpace(words[0]))):
 		about.Range = words[0]
 	default:
 		about.Client = words[0]
@@ -166,13 +169,18 @@ func argumentsFor(query string) string {
 		case f.value == "":
 		case strings.HasPrefix(f.value, "-"):
 			words = append(words, fmt.Sprintf("--%s=%s", f.name, shellQuote(f.value)))
-		case f.name == "client" && !adminapi.MeansRange(f.value): // a visitor may call itself 0.0.0.0/0
+		case f.name == "client" && isPlainName(f.value):
 			words = append(words, shellQuote(f.value))
 		default:
 			words = append(words, "--"+f.name, shellQuote(f.value))
 		}
 	}
 	return strings.Join(words, " ")
+}
+
+// isPlainName reports whether WHO means the client with this name. A visitor may call itself 0.0.0.0/0.
+func isPlainName(who string) bool {
+	return address.Plain(who) == who && !adminapi.MeansRange(strings.TrimSpace(who))
 }
 
 var plainWord = regexp.MustCompile(`^[\pL\pN_./-][\pL\pN_./:@=+,-]*$`)

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/yield"
@@ -14,6 +15,7 @@ import (
 // The words of values, apart from the other policy.Words. They are stored on disk.
 const (
 	limitWord   = "LIMIT"
+	exemptWord  = "EXEMPT"
 	clientWord  = "CLIENT"
 	expiresWord = "EXPIRES" // of a policy or a grant
 	attrPrefix  = "ATTR "   // the attribute's name follows
@@ -115,6 +117,13 @@ func recordValue(r *policy.Record) Value {
 
 // Clients returns the values of CLIENT in a policy.
 func (v Value) Clients() []string { return v.field(clientWord).Texts }
+
+// SinglesOut reports whether v is a block or an exemption that has ATTR and no CLIENT.
+func (v Value) SinglesOut() bool {
+	hasAttr := slices.ContainsFunc(v, func(f Field) bool { return strings.HasPrefix(f.Word, attrPrefix) })
+	countsNothing := v.text(limitWord) == "0" || v.field(exemptWord).Word != ""
+	return hasAttr && countsNothing && v.Clients() == nil
+}
 
 // expires returns the end of a temporary policy or a grant in Unix nanoseconds, and 0 for other values.
 func (v Value) expires() int64 {

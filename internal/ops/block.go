@@ -158,6 +158,11 @@ func (q *inquiry) newBlocks(view *policy.View, end int64) ([]*policy.Rule, error
 	case isRange(client) && q.kind != kindRange: // a visitor may have chosen the name 0.0.0.0/0
 		return nil, errorf(Invalid, "%q is a range, so a block would deny every address in it; "+
 			"if you mean that, use rlserver block --range", client)
+	case q.kind == kindRange && strings.HasSuffix(client, "/0"):
+		return nil, errorf(Invalid, "%s would block every address", client)
+	case q.tooWide != nil:
+		return nil, errorf(Invalid, "%w; if you mean that, use rlserver block --allow-wide, or send %s=true",
+			q.tooWide, adminapi.AllowWideParameter)
 	}
 	byClient, byAddress := blockHalves(end)
 	return q.compileBlocks(view, byClient.WithValues(client), byAddress.WithValues(client))

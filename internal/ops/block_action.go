@@ -33,6 +33,9 @@ func (q *inquiry) blockAction(
 		end = time.Unix(0, q.now).Add(length).Truncate(time.Millisecond).UnixNano()
 		a.add("until", display.Time(end))
 	}
+	if body.AllowWide {
+		q.tooWide = nil
+	}
 	rules, err := q.newRules(a, view, body, end)
 	if err != nil {
 		return 0, err
@@ -56,6 +59,9 @@ func (q *inquiry) blockResult(n int64) []string {
 		all = []string{"A longer block stays, so nothing was changed."}
 	}
 	own := slices.DeleteFunc(q.ownBlocks(q.view), func(rule *policy.Rule) bool { return !isFromRoute(rule) })
+	if len(own) == 0 && q.byForm { // the page stays open after the block has ended
+		return nil
+	}
 	if len(own) == 0 { // this node's policies are behind, or the block has ended
 		return append(all, q.describeOutcome(n, "block", howToShorten)...)
 	}

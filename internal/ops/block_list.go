@@ -13,8 +13,9 @@ import (
 
 // BlockList is the status page's table of current blocks.
 type BlockList struct {
-	Rows []blockRow
-	More int // blocks that are not shown
+	Rows   []blockRow
+	More   int  // blocks that are not shown
+	Hidden bool // the caller's key patterns may hide some
 }
 
 type blockRow struct {
@@ -76,5 +77,6 @@ func ListBlocks(policies *policy.View, uses map[string]activity.PolicyUse, now i
 		list.Rows = append(list.Rows, row)
 	}
 	list.More = len(blocks) - len(list.Rows)
+	list.Hidden = !caller.Sees("")
 	return list
 }

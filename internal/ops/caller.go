@@ -25,10 +25,14 @@ func (c Caller) Runs(command string) bool { return c.Commands == nil || c.Comman
 // so needs patterns that match every key.
 func (c Caller) Sees(name string) bool { return c.Patterns == nil || c.Patterns(name) }
 
-// SeesPolicy reports whether the caller sees all clients that rule names.
+// SeesPolicy reports whether the caller sees all clients that rule names. A block or an exemption that selects
+// its callers by an attribute, such as their address, may name anybody.
 func (c Caller) SeesPolicy(rule *policy.Rule) bool {
-	if rule.Ranges() != nil && rule.Clients != nil {
-		return c.Sees("") // as for loading the list
+	byAttr := rule.Attrs != nil && rule.ClientValues() == nil
+	singlesOut := byAttr && (rule.Blocks() || rule.Exempt)
+	isPacked := rule.Ranges() != nil && rule.Clients != nil
+	if singlesOut || isPacked {
+		return c.Sees("") // as for loading a list
 	}
 	return !slices.ContainsFunc(rule.ClientValues(), func(client string) bool { return !c.Sees(client) })
 }

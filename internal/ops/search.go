@@ -9,6 +9,7 @@ import (
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -41,6 +42,17 @@ func (s search) request() (*policy.Request, error) {
 	}
 	req.Address = whole
 	return req, nil
+}
+
+// plainClient returns the address that the client of s spells, as in 192.0.2.7:51234. The name stays as it is if
+// a record or a block has it, or if s has the attribute address.
+func (s search) plainClient(view *policy.View) string {
+	pairs, _ := input.ParsePairs(s.Attrs) // request refuses others
+	_, hasRecord := view.Records().Get(s.Client)
+	if hasRecord || view.Get(clientBlock+s.Client) != nil || bucketname.Value(pairs, address.Attr) != "" {
+		return s.Client
+	}
+	return address.Plain(s.Client)
 }
 
 // assumeAddress makes req what forward-auth sends for a visitor, if its client is an address or a
@@ -112,7 +124,7 @@ func (c *Core) ReadTyped(caller Caller, s adminapi.Subject, ranges bool) (_ admi
 		return s, true
 	}
 	_, hasRecord := view.Records().Get(s.Client)
-	word := strings.TrimSpace(s.Client)
+	word := address.Plain(strings.TrimSpace(s.Client))
 	if ranges && s.Policy == "" && !hasRecord && adminapi.MeansRange(word) && (isRange(word) || !isNetwork(word)) {
 		return adminapi.Subject{Range: word}, false
 	}

@@ -38,6 +38,7 @@ type inquiry struct {
 
 	kind, name string
 	word       string          // a typed word, which may also be a key, or a value of PER or of a descriptor
+	spelling   string          // how word was typed, if it is an address with a port or the like
 	bucket     bucketname.Name // the bucket that the subject names, if any
 	bucketless *policy.Rule    // the policy that the subject names, if it has no buckets
 	// about is a request of the subject. Its Client is the client, address or range that a block would
@@ -55,6 +56,8 @@ type inquiry struct {
 	rows    []foundRow
 	notes   []string
 	denials []adminapi.Denials
+
+	tooWide error // why the range may be blocked only if the request allows that
 
 	byForm    bool   // the status page asks, and not a command
 	confirmed string // the used units that the form's confirmation has shown
@@ -91,10 +94,13 @@ func (c *Core) newInquiry(caller Caller, question Question) (*inquiry, error) {
 				"dots, hyphens and underscores; got %q", MaxListName, q.name)
 		}
 	case subject.Range != "":
-		subject, err = q.readRange(subject.Range)
+		subject, err = q.readRange(address.Plain(subject.Range))
 	case subject.Policy+subject.Bucket != "":
 		subject, err = q.readBucket(subject)
 	default:
+		if plain := subject.plainClient(q.view); plain != subject.Client {
+			q.spelling, subject.Client = subject.Client, plain
+		}
 		q.readWord(subject.Client)
 		q.narrowing = subject.narrowing()
 	}
@@ -132,6 +138,7 @@ func (q *inquiry) readRange(text string) (search, error) {
 		return search{Client: network}, nil
 	}
 	q.kind, q.name = kindRange, network
+	q.tooWide = address.CheckWide(text)
 	return search{Client: network, Attrs: address.Attr + "=" + network}, nil
 }
 

@@ -20,6 +20,8 @@ type Question struct {
 	ByForm    bool   // the status page asks, and not a command
 	TypedKey  bool   // the page has put the client in place of a typed API key
 	Confirmed string // the used units that the form's confirmation has shown
+	// ShownBlocks is the Panel.Blocks of a form. If the blocks have changed since, it removes or shortens none.
+	ShownBlocks string
 
 	// ListReport is set by a list, which cannot ask all nodes once for each row. Explain then uses this
 	// report, and leaves out past denials.
@@ -101,6 +103,7 @@ func (a *attempt) act(ctx context.Context, question Question, request *adminapi.
 	}
 	a.joinWrites()
 	var changed int64
+	endsBlocks := a.action == Unblock || request.Shorten
 	switch {
 	case a.dryRun && q.kind != kindList:
 		err = errorf(Invalid, "dry_run is only for storing a list")
@@ -110,6 +113,8 @@ func (a *attempt) act(ctx context.Context, question Question, request *adminapi.
 		changed, err = q.reset(ctx, a)
 	case stale != nil:
 		err = stale
+	case endsBlocks && q.hasOtherBlocks(view, question.ShownBlocks):
+		err = errorf(WrongVersion, "the block has changed since the page has shown it, so check it and try again")
 	case a.action == Block, a.action == Exempt:
 		changed, err = q.blockAction(ctx, a, view, request)
 	case a.action == Unexempt:

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/limit"
@@ -106,6 +107,11 @@ func (q *inquiry) precedenceNotes() (notes []string) {
 func (q *inquiry) wordNotes() (notes []string) {
 	if note := q.keyNote(); note != "" {
 		notes = append(notes, note)
+	}
+	if q.spelling != "" {
+		exact := input.FormatPairs([]input.Pair{{Key: address.Attr, Value: q.spelling}})
+		notes = append(notes, "The name was read as the address "+q.word+". For a client or a key with exactly "+
+			"that name, use --client, or add the attribute "+display.Readable(exact)+".")
 	}
 	if strings.TrimSpace(q.name) != q.name {
 		notes = append(notes, "This name starts or ends with a space.")

@@ -20,6 +20,7 @@ type Panel struct {
 	Plan   PlanOffers
 	Result string // what PanelOptions.Done has done
 
+	Blocks      uint64 // the highest version of the subject's own blocks, or 0
 	WiderBlocks []WiderBlock
 }
 
@@ -63,6 +64,7 @@ func (c *Core) Panel(
 	}
 	p := Panel{Explanation: q.explanation(), Result: strings.Join(q.result(options.Done, options.Changed), " ")}
 	if c.ReadOnly() == nil {
+		p.Blocks = q.blocksVersion(q.view)
 		p.WiderBlocks = q.widerBlocks()
 	}
 	if c.ReadOnly() == nil && q.isKnownClient(p.Outcome) {
@@ -73,6 +75,19 @@ func (c *Core) Panel(
 		p.Notes = append(p.Notes, p.Resets.caveats...)
 	}
 	return p, nil
+}
+
+func (q *inquiry) blocksVersion(view *policy.View) (version uint64) {
+	for _, rule := range q.ownBlocks(view) {
+		version = max(version, rule.Version)
+	}
+	return version
+}
+
+// hasOtherBlocks reports whether the subject has a later block than a form has shown.
+func (q *inquiry) hasOtherBlocks(view *policy.View, shown string) bool {
+	version, _ := strconv.ParseUint(shown, 10, 64) // 0 if it is no number
+	return shown != "" && q.blocksVersion(view) > version
 }
 
 func (q *inquiry) widerBlocks() (all []WiderBlock) {

@@ -58,17 +58,15 @@ func (q *inquiry) newPlanOffers() PlanOffers {
 
 // grantOffers returns one offer for each bucket of the quotas, and the quotas that take no grant.
 func (q *inquiry) grantOffers(quotas []foundRow) (offers []GrantOffer, refusing []foundRow) {
-	granted, offered := map[string]int64{}, map[string]bool{}
-	for _, g := range q.currentGrants() {
-		granted[g.Bucket] = g.Units
-	}
+	offered := map[string]bool{}
 	for _, row := range quotas {
 		switch g, err := q.view.NewGrant(q.client(), row.rule.Name, 0, q.now); {
 		case err != nil:
 			refusing = append(refusing, row)
 		case !offered[g.Bucket]:
 			offered[g.Bucket] = true
-			offers = append(offers, GrantOffer{row.rule.Name, granted[g.Bucket], display.Time(g.End)})
+			granted := grantedUnits(q.view, g.Client, g.Bucket, q.now)
+			offers = append(offers, GrantOffer{row.rule.Name, granted, display.Time(g.End)})
 		}
 	}
 	return offers, refusing

@@ -26,10 +26,11 @@ func (u pageUser) submit(page shownPage, route, name, value string) shownPage {
 	if form == nil {
 		u.t.Fatalf("the page has no form for %s: %s", route, page.text())
 	}
-	fields := url.Values{name: {value}}
+	fields := url.Values{}
 	for _, field := range regexp.MustCompile(`name="(\w+)" value="([^"]*)"`).FindAllStringSubmatch(form[2], -1) {
 		fields.Set(field[1], html.UnescapeString(field[2]))
 	}
+	fields.Set(name, value)
 	return u.send(http.MethodPost, html.UnescapeString(form[1]), fields.Encode())
 }
 
@@ -57,7 +58,7 @@ func TestPageGrantsAndChangesPlans(t *testing.T) {
 		u.submit(page, grantForm, "units", "50").says(http.StatusOK, "The grant was stored.", "50 of 150 left", "current grant of 50")
 		u.confirm(u.plan(4)).says(http.StatusOK, "The undo is change 5")
 		u.open("/?client=acme").says(http.StatusOK, "Denied.")
-		u.submit(page, grantForm, "units", "50")
+		page = u.submit(page, grantForm, "units", "50")
 		u.submit(page, grantForm, "units", "50").says(http.StatusOK, "It replaces a grant of 50.", "50 of 150 left")
 		u.submit(page, grantForm, "units", "0").says(http.StatusOK, "Requests are denied by the policy free.")
 

@@ -206,7 +206,7 @@ user outsider on >outsider ~x* +@all -rl.policy.list
 		for name, buttons := range map[string]int{"<ada>": 3, "billing": 1, "careful": 1, "reader": 0} {
 			as(name).open("/history").has(buttons, undoButton)
 		}
-		as("reader").open("/history").says(http.StatusOK, "Log in as an admin to undo")
+		as("reader").open("/history").says(http.StatusOK, "Log in as the user admin to undo")
 		as("reader").plan(2).says(http.StatusOK, "may not run RL.CLIENT.DEL").has(0, undoForm)
 		as("billing").plan(3).says(http.StatusOK, "may not see all").has(0, undoForm).has(0, "globex")
 

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"sort"
 	"strings"
+	"unicode"
 )
 
 // Between returns the fewest ranges that hold exactly the addresses from first to last. It returns nil if
@@ -28,6 +29,24 @@ func lastOf(network netip.Prefix) netip.Addr {
 	}
 	last, _ := netip.AddrFromSlice(b)
 	return last
+}
+
+// Plain returns an address or a range without what is often copied with it: spaces, quotes and separators, and an
+// address's brackets, zone and port. It returns any other text unchanged, such as the name 192.0.2.7:alice.
+func Plain(text string) string {
+	word := strings.TrimFunc(text, func(c rune) bool {
+		return unicode.In(c, unicode.White_Space, unicode.Cf) || strings.ContainsRune(`,;|"'`, c)
+	})
+	if _, ok := ParseRange(word); ok {
+		return word
+	}
+	if withPort, err := netip.ParseAddrPort(word); err == nil {
+		word = withPort.Addr().String()
+	}
+	if addr, err := netip.ParseAddr(strings.Trim(word, "[]")); err == nil {
+		return addr.WithZone("").String()
+	}
+	return text
 }
 
 // ParseListed is ParseRange for an entry of a list. If it is to be blocked, an IPv6 address without a prefix length

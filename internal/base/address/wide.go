@@ -1,6 +1,7 @@
 package address
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -12,6 +13,14 @@ func IsWide(network netip.Prefix) bool {
 		return network.Bits() < 8
 	}
 	return network.Bits() < 16
+}
+
+// CheckWide refuses any wide range. Any other text passes.
+func CheckWide(text string) error {
+	if network, ok := ParseRange(text); ok && IsWide(network) {
+		return cmp.Or(CheckCutOff(text), fmt.Errorf("%s is a large part of all addresses", text))
+	}
+	return nil
 }
 
 // CheckCutOff refuses a wide range that has bits after its prefix. That is what remains of 203.0.113.0/24
