@@ -90,11 +90,18 @@ func TestPageStaysLive(t *testing.T) {
 	for _, stopped := range []bool{true, false} {
 		node.set(func(n *fakeNode) { n.snapshot.Disk.Stopped = stopped })
 		p.Eval(&ok, `refresh().then(() => true)`)
-		p.Until(fmt.Sprintf(`document.querySelector("#health").matches(".bad") === %t`, stopped))
+		p.Until(fmt.Sprintf(`["#health.bad", "#findings", "#tile-disk.bad"].every(s => !!document.querySelector(s) === %t)`, stopped))
 	}
 	if p.Eval(&ok, `window.mark && document.getElementById("stale").hidden && !getSelection().isCollapsed`); !ok {
 		t.Error("the page reloaded, shows the stale warning, or lost the selection")
 	}
+	// A selection in the tile that changes, and the focus on a link, hold only the list with that link.
+	p.Eval(&ok, `getSelection().selectAllChildren(document.querySelector("#tile-disk dd")),
+		document.querySelector(".keys a").focus({focusVisible: true}), true`)
+	node.set(func(n *fakeNode) { n.snapshot.Disk.Stopped, n.denied = true, nil })
+	p.Eval(&ok, `refresh().then(() => true)`)
+	p.Until(`document.querySelector("#tile-disk.bad") && document.activeElement.matches(".paused a")`)
+	p.Screenshot("paused.png", 1280)
 	p.ExpectCleanConsole()
 	if err := s.Shutdown(t.Context()); err != nil {
 		t.Error(err)
@@ -184,6 +191,36 @@ func TestLongNamesFitTheFirstScreen(t *testing.T) {
 		t.Errorf("the first screen has %d readable rows, want %d", visible, topShown)
 	}
 	p.Until(`(limit => limit.scrollWidth === limit.clientWidth)(document.querySelector(".denials .addr"))`)
+}
+
+// A double click sends a form once, whether the answer comes before its second half or after it.
+func TestFormsAreSentOnce(t *testing.T) {
+	c, cfg := newFakeCluster(newFakeNode())
+	p := chromium.Start(t).NewTab(t, 1280, "light")
+	p.Open(serve(t, cfg) + "/?client=a")
+	p.Click("#block")
+	p.Until(`document.querySelector("#result")`)
+	p.Screenshot("blocked.png", 1280)
+
+	var sent []bool
+	p.Eval(&sent, `{
+		const sent = [];
+		addEventListener("submit", event => { sent.push(!event.defaultPrevented); event.preventDefault(); });
+		const click = (id, detail) => document.getElementById(id).dispatchEvent(new MouseEvent("click", {detail, bubbles: true, cancelable: true}));
+		click("block", 2); // it began on the page before
+		click("unblock", 1);
+		click("unblock", 1);
+		click("block", 1);
+		sent;
+	}`)
+	if want := []bool{true, false, false}; !slices.Equal(sent, want) {
+		t.Errorf("the forms that were sent: %v, want %v", sent, want)
+	}
+
+	// The result ends with the block, without a reload.
+	c.Delete("block:a", nil, func(bool, error) {})
+	p.Until(`!document.querySelector("#result, #unblock")`)
+	p.ExpectCleanConsole()
 }
 
 // A reader can become an admin and send a form. The host is not loopback, so the browser sends no

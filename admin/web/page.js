@@ -1,5 +1,5 @@
 // Refreshes the elements with the attribute data-live every two seconds while the tab is visible.
-// Forms are outside these elements, so a refresh never changes what the user types.
+// Text fields are outside these elements, so a refresh never changes what the user types.
 "use strict";
 
 const stale = /** @type {HTMLElement} */ (document.getElementById("stale"));
@@ -10,15 +10,33 @@ let updatedAt = new Date();
 let aimedAt = -Infinity;
 
 /**
- * Reports whether a refresh would disturb a click, the text selection or the keyboard focus.
+ * Makes old equal to fresh. It replaces only what differs, so the rest keeps its selection and focus.
+ * @param {ChildNode} old
+ * @param {ChildNode} fresh
+ */
+function update(old, fresh) {
+  if (old.isEqualNode(fresh)) return;
+  if (old instanceof Element && old.matches(".ranking") && inUse(old)) {
+    old.classList.add("paused"); // its rows change places too often to copy a name
+    return;
+  }
+  const children = [...fresh.childNodes];
+  if (old.cloneNode().isEqualNode(fresh.cloneNode()) && old.childNodes.length === children.length) {
+    [...old.childNodes].forEach((child, i) => update(child, /** @type {ChildNode} */ (children[i])));
+  } else {
+    old.replaceWith(fresh);
+  }
+}
+
+/**
+ * Reports whether part has selected text or the keyboard focus.
+ * @param {Element} part
  * @returns {boolean}
  */
-function busy() {
-  return (
-    performance.now() - aimedAt < aimMs ||
-    getSelection()?.isCollapsed === false ||
-    document.querySelector("a:active, button:active, [data-live] :focus-visible") !== null
-  );
+function inUse(part) {
+  const selection = getSelection();
+  const selected = selection?.isCollapsed === false && part.contains(selection.anchorNode);
+  return selected || part.querySelector(":focus-visible") !== null;
 }
 
 /** @returns {Promise<void>} */
@@ -29,9 +47,10 @@ async function refresh() {
     const answer = await fetch(location.origin + source, { cache: "no-store", signal: AbortSignal.timeout(5000) });
     if (!answer.ok) throw new Error("HTTP status " + answer.status);
     const fresh = new DOMParser().parseFromString(await answer.text(), "text/html");
-    // The verdict on health is always replaced, so that a selection cannot keep the page green.
-    for (const part of fresh.querySelectorAll(busy() ? "#health" : "[data-live]")) {
-      document.getElementById(part.id)?.replaceWith(part);
+    const clicking = performance.now() - aimedAt < aimMs || document.querySelector("a:active, button:active") !== null;
+    for (const part of fresh.querySelectorAll(clicking ? "#health" : "[data-live]")) {
+      const old = document.getElementById(part.id);
+      if (old) update(old, part);
     }
     updatedAt = new Date();
     stale.hidden = true;
@@ -55,4 +74,17 @@ setTimeout(loop, intervalMs);
 document.addEventListener("visibilitychange", refresh);
 document.addEventListener("pointermove", (event) => {
   if (event.target instanceof Element && event.target.closest("a, button")) aimedAt = performance.now();
+});
+
+// A page posts one form, once. A second request would find the work done, and its answer would hide the first.
+document.addEventListener("submit", (event) => {
+  if (!(event.target instanceof HTMLFormElement) || event.target.method !== "post") return;
+  if (document.body.classList.contains("sending")) event.preventDefault();
+  document.body.classList.add("sending");
+});
+addEventListener("pageshow", () => document.body.classList.remove("sending")); // after Back
+// After a quick answer, the second half of a double click would hit whatever the next page has in that place.
+document.addEventListener("click", (event) => {
+  const onButton = event.target instanceof Element && event.target.closest("button, .button");
+  if (onButton && event.detail > 1) event.preventDefault();
 });
