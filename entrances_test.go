@@ -239,18 +239,17 @@ func TestEntrancesAgree(t *testing.T) {
 }
 
 // The keys are in both halves of the slots, so some are forwarded.
-func TestDelAndFlushAreInTheHistory(t *testing.T) {
+func TestDelIsInTheHistory(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		follower := startEntrances(t).follower
-		for i, key := range []string{"a", "b", "c", "d"} {
+		for i, key := range []string{"a", "b"} {
 			transports.RESP(t, follower.Addr(), fmt.Sprintf("RL.ALLOW %s 9 30d COST %d", key, i+1))
 		}
 		if got := transports.RESP(t, follower.Addr(), "DEL a b unused"); got != "2" {
 			t.Errorf("DEL: got %s, want 2", got)
 		}
-		transports.RESP(t, follower.Addr(), "FLUSHALL")
 		_, listed := servertest.HTTPGet(t, "http://"+follower.AdminAddr()+"/v1/history", "", "")
-		for _, want := range []string{"bucket a  units erased: 1", "bucket b  units erased: 2", "(all keys of a node: 1)"} {
+		for _, want := range []string{"bucket a  units erased: 1", "bucket b  units erased: 2"} {
 			if !strings.Contains(listed, want) {
 				t.Errorf("the history lacks %q: %s", want, listed)
 			}

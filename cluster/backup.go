@@ -24,6 +24,9 @@ func (b Backups) Owner(slot uint16) string {
 	return b.n.raft.View().Slot(slot).Owner
 }
 
+// Safeguard is Node.Safeguard.
+func (b Backups) Safeguard() func(slots []uint16, done func(error)) { return b.n.Safeguard() }
+
 // Call sends a request to the node with an ID, and returns its reply. After an error, the node may
 // have executed the request.
 func (b Backups) Call(ctx context.Context, id string, request []byte) (reply []byte, err error) {

@@ -122,18 +122,6 @@ func TestChangeDropsConcurrentDenial(t *testing.T) {
 	}
 }
 
-// FLUSHALL clears the denial cache, so a key is allowed as soon as all nodes are flushed.
-func TestFlushClearsDenialCache(t *testing.T) {
-	pair := memcluster.NewPair(t, policy.OnErrorLocal)
-	allow := "RL.ALLOW " + memcluster.KeyOn(1, "k") + " 1 1h"
-	expectForwarded(t, pair, true, allow, "[1 1 0 ")
-	expectForwarded(t, pair, true, allow, "[0 1 0 ")
-	for node := range pair.Nodes {
-		pair.Expect(node, "FLUSHALL", "OK")
-	}
-	expectForwarded(t, pair, true, allow, "[1 1 0 ")
-}
-
 // After one second, a node tells a key's owner how many requests it denied from its cache, so that
 // the owner's RL.TOP counts them.
 func TestCachedDenialsAreReported(t *testing.T) {

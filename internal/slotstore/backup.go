@@ -29,6 +29,7 @@ type Backup struct{ Members }
 type Members interface {
 	Owner(slot uint16) (id string)
 	Call(ctx context.Context, id string, request []byte) (reply []byte, err error)
+	Safeguard() func(slots []uint16, done func(error))
 }
 
 // Check implements backup.Cluster. Every member can back up and restore.
@@ -101,7 +102,7 @@ func (b Backup) readStep(ctx context.Context, at cursor) (chunk []byte, next cur
 }
 
 // Restore merges a chunk into the cluster's buckets, and adds the outcomes to report. Each owner gets the
-// whole chunk, with a list of its slots.
+// whole chunk, with a list of its slots. After success, no failure of a node can undo the restore.
 func (b Backup) Restore(ctx context.Context, chunk []byte, o backup.Options, report *backup.Report) error {
 	var pending []uint16
 	err := backup.ReadChunk(chunk, backup.AsWritten, func(section *snapshot.Slot) error {
@@ -137,7 +138,13 @@ func (b Backup) restoreFirstOwner(
 		}
 	}
 	head, _ := json.Marshal(step) // numbers cannot fail
+	safeguard := b.Safeguard()
 	reply, err := b.Call(ctx, owner, append(wire.AppendBytes([]byte{stepRestore}, head), chunk...))
+	if err == nil && !o.DryRun {
+		safe := make(chan error, 1)
+		safeguard(step.Slots, func(err error) { safe <- err })
+		err = <-safe
+	}
 	if err != nil {
 		return slots, err
 	}

@@ -48,6 +48,10 @@ func (m *testMembers) Call(_ context.Context, id string, request []byte) ([]byte
 	return m.owners[id].Answer(request)
 }
 
+func (*testMembers) Safeguard() func([]uint16, func(error)) {
+	return func(_ []uint16, done func(error)) { done(nil) }
+}
+
 // move hands a slot over to the other owner, and leaves a stale copy behind.
 func (m *testMembers) move(slot uint16) {
 	from := m.Owner(slot)

@@ -51,12 +51,19 @@ func clean(t *testing.T, ports []string) {
 	}
 }
 
-// flush deletes all keys.
+// flush deletes all keys. It sends DEL through every node, which ends that node's cached denials.
 func flush(t *testing.T, ports []string) {
 	t.Helper()
+	var keys []string
 	for _, port := range ports {
-		if reply := sendCommand(t, "127.0.0.1:"+port, "FLUSHALL"); reply != "+OK" {
-			t.Errorf("FLUSHALL: %s", reply)
+		keys = append(keys, strings.Fields(mustRun(t, "redis-cli", "-h", "127.0.0.1", "-p", port, "--scan"))...)
+	}
+	for _, port := range ports {
+		for _, key := range keys {
+			reply := sendCommand(t, "127.0.0.1:"+port, "DEL", key)
+			if !strings.HasPrefix(reply, ":") && !strings.HasPrefix(reply, "-MOVED ") {
+				t.Errorf("DEL %s: %s", key, reply)
+			}
 		}
 	}
 }

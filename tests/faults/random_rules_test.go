@@ -346,13 +346,14 @@ func (j *judge) withLosses(e *entry, s step) step {
 			s = s.doubted(lostUnpaidUnits)
 		}
 	}
-	// A reset is acknowledged only when the owner and the replica have saved it.
-	if e.action != reset && j.ownerCrashed(period{stored.from, j.savedAfter(stored.to)}) {
+	// A reset or restore is acknowledged only when the owner and the replica have saved it.
+	safeguarded := e.action == reset || e.action == restore && e.outcome == executed
+	if !safeguarded && j.ownerCrashed(period{stored.from, j.savedAfter(stored.to)}) {
 		s = s.doubted(lastMoments)
 	}
 	switch s.operator {
 	case add, raiseTo:
-		if j.mayBeOnOneCopy(stored) {
+		if !safeguarded && j.mayBeOnOneCopy(stored) {
 			s = s.delayed(awaitedUnits, j.completeAfter(j.copiedAfter(stored.to)))
 		}
 	case subtract:

@@ -142,7 +142,7 @@ func TestOlderCopyUndoesNoRefund(t *testing.T) {
 	})
 }
 
-// Resets and a flush win, and penalties return, although the slots change their owner again meanwhile.
+// Resets win, and penalties return, although the slots change their owner again meanwhile.
 func TestChangesDuringGap(t *testing.T) {
 	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {
@@ -160,9 +160,7 @@ func TestChangesDuringGap(t *testing.T) {
 			alive[0].Do(t, "RL.RESET "+quotaClient(i)+" POLICY login")
 			q.used[i] = 0
 		}
-		for _, n := range alive {
-			n.Do(t, "FLUSHALL")
-		}
+		q.send(alive[0], "DEL %s")
 		q.useAll(alive[0], 3)
 		settle(t, alive...)
 		alive[2].Kill(t)
@@ -174,7 +172,7 @@ func TestChangesDuringGap(t *testing.T) {
 		keys := q.send(alive[0], "RL.ALLOW %s 2 30d")
 		for i, login := range q.send(alive[0], "RL.CHECK %s TIER login") {
 			if strings.HasPrefix(login, "[:1 ") != (i < 150) || !strings.HasPrefix(keys[i], "[:1 :2 :1 ") {
-				t.Fatalf("client %d: the login got %s, and the flushed key %s", i, login, keys[i])
+				t.Fatalf("client %d: the login got %s, and the deleted key %s", i, login, keys[i])
 			}
 		}
 	})

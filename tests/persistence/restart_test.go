@@ -93,18 +93,18 @@ func TestKilledWithSyncAlways(t *testing.T) {
 	}
 }
 
-// TestFlushedWithSyncAlways checks that with --sync always, buckets that FLUSHALL deleted stay
-// deleted after a kill and a restart.
-func TestFlushedWithSyncAlways(t *testing.T) {
+// TestFlushOutlastsAKill checks that buckets that FLUSHALL deleted stay deleted.
+func TestFlushOutlastsAKill(t *testing.T) {
 	dir := t.TempDir()
-	s := harness.StartServer(t, "--dir", dir, "--sync", "always")
+	s := harness.StartServer(t, "--dir", dir)
 	c := harness.Dial(t, s.Addr, nil)
 	c.Do(t, "RL.ALLOW k 10 366d COST 10")
+	c.Do(t, "RL.SAVE")
 	if reply := c.Do(t, "FLUSHALL"); reply != "+OK" {
 		t.Fatal(reply)
 	}
 	killServer(t, s)
-	if got := remaining(t, harness.StartServer(t, "--dir", dir, "--sync", "always").Addr, "k"); got != 1000 {
+	if got := remaining(t, harness.StartServer(t, "--dir", dir).Addr, "k"); got != 1000 {
 		t.Errorf("%d remain, want all", got)
 	}
 }

@@ -52,8 +52,11 @@ func (c *cluster) storeAwaited() *script {
 	}
 	clients = slices.Concat(missing, present[:24]) // both groups get every combination of reset and use
 
-	flushed := c.members()[0]
-	c.ask(flushed, "FLUSHALL")
+	var flushed *node
+	if c.level < 11 { // later releases refuse to flush some of the slots
+		flushed = c.members()[0]
+		c.ask(flushed, "FLUSHALL")
+	}
 	for i, a := range clients {
 		if i == len(missing)/2 { // the rest is only in the journals
 			c.save()
