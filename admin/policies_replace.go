@@ -13,8 +13,8 @@ import (
 
 // applyPolicies replaces the whole policy set and responds with the changes and any warnings: {"changes":
 // ["+ ...", ...]}. With ?dry_run=true it only reports what would change. With ?keep=true it keeps
-// the existing policies that the request does not list. Temporary policies stay as they are, and the
-// field "temporary" says so.
+// the existing policies that the request does not list. Temporary policies and those of /v1/block and
+// /v1/exempt stay as they are, and the field "temporary" says so.
 func (s *Server) applyPolicies(w http.ResponseWriter, r *http.Request) error {
 	put, err := s.readReplacement(w, r, ops.ApplyPolicies, maxSetBody)
 	if err != nil {

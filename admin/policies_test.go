@@ -333,12 +333,12 @@ func TestReplaceComparesWithLatest(t *testing.T) {
 	}
 }
 
-// slowPolicies makes Replace take longer than the HTTP server's writeTimeout.
+// slowPolicies makes ChangeList take longer than the HTTP server's writeTimeout.
 type slowPolicies struct{ *fakePolicies }
 
-func (p slowPolicies) Replace(set []*policy.Rule, keep bool, done func(error)) {
+func (p slowPolicies) ChangeList(changes []policy.Change, done func(error)) {
 	<-time.After(2 * writeTimeout)
-	p.fakePolicies.Replace(set, keep, done)
+	p.fakePolicies.ChangeList(changes, done)
 }
 
 // The client gets a response even if replacing the policy set takes longer than writeTimeout.

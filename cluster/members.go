@@ -253,7 +253,7 @@ func (p Policies) Replace(set []*policy.Rule, keep bool, done func(error)) {
 	p.propose(raftfsm.PolicyReplace{Rules: set, Keep: keep}, func(_ raftfsm.Result, err error) { done(err) })
 }
 
-// ChangeList stores or deletes the policies of one list, as raftfsm.ChangeList describes.
+// ChangeList stores or deletes the policies of one list or file, as raftfsm.ChangeList describes.
 func (p Policies) ChangeList(changes []policy.Change, done func(error)) {
 	var rules []*policy.Rule
 	for _, change := range changes {

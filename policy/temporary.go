@@ -79,6 +79,18 @@ func lessByExpiry(a, b *Rule) bool {
 	return cmp.Or(cmp.Compare(a.Expires, b.Expires), strings.Compare(a.Name, b.Name)) < 0
 }
 
+// KeepsPermanent returns an *Error if one of the rules is temporary, and has the name of a permanent policy.
+// Only new writes are checked, because the Raft log of an earlier release may have such a change.
+func (v *View) KeepsPermanent(rules ...*Rule) error {
+	for _, r := range rules {
+		if old := v.Get(r.Name); old != nil && r.Temporary() && !old.Temporary() {
+			return invalidf("EXPIRES", "needs a name of its own: the policy %s is permanent, and would not return; "+
+				"choose another name, or delete that policy first", quote(r.Name))
+		}
+	}
+	return nil
+}
+
 // maxNotes limits the notes that Applicable returns.
 const maxNotes = 100
 

@@ -112,6 +112,5 @@ func TestWarningsAboutBlocks(t *testing.T) {
 		"p LIMIT 0 TIER free":                       nil,
 		"p LIMIT 0 SCOPE blocks":                    {"blocks all clients"},
 		"p LIMIT 0 WINDOW 1h CLIENT c SCOPE blocks": {"this block is permanent"},
-		"vip LIMIT 0 CLIENT vip SCOPE b EXPIRES 1h": {"replaces a permanent policy"},
 	})
 }

@@ -92,9 +92,6 @@ func (v *View) Warnings(r *Rule) []string {
 	for _, w := range found {
 		all = append(all, w.Text)
 	}
-	if old := v.Get(r.Name); old != nil && r.Temporary() && !old.Temporary() {
-		all = append(all, "it replaces a permanent policy with the same name, which does not return when this one expires")
-	}
 	if r.Mode == Off {
 		all = append(all, "MODE off: it applies to no request")
 	}

@@ -63,6 +63,7 @@ func levelCommands(t *testing.T, level uint64) []Command {
 		fairLevel: {PolicySet{Rule: rule(t, "p", `"limit": 100, "window": "1s", "per": [], "fair": ["client"]`)}},
 		shadowBucketLevel: {
 			PolicySet{Rule: rule(t, "p", `"limit": 1, "window": "1d", "mode": "shadow", "bucket": "b"`)},
+			ChangeList([]policy.Change{{Name: "p", New: rule(t, "p", `"limit": 1, "window": "1d", "mode": "shadow", "bucket": "b"`)}}),
 		},
 		callerLevel: {
 			PolicySet{Rule: rule(t, "p", `"exempt": true`)},

@@ -1,6 +1,7 @@
 package raftfsm
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -11,7 +12,7 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// listChange is the command that stores or deletes all policies of a list, or none.
+// listChange is the command that stores or deletes all policies of a list, or all that a file changes, or none.
 type listChange struct {
 	policies []listPolicy   // sorted by name
 	delta    rangeset.Delta // from the packed ranges of the first policy, if it has any
@@ -25,7 +26,7 @@ type listPolicy struct {
 }
 
 // ChangeList returns the command that makes all changes, unless the version of an old policy is not current.
-// The packed policies among the new ones must have the same ranges.
+// Only the policies that share the first packed ranges are sent as a difference.
 func ChangeList(changes []policy.Change) Command {
 	byName := func(a, b policy.Change) int { return strings.Compare(a.Name, b.Name) }
 	var c listChange
@@ -38,8 +39,11 @@ func ChangeList(changes []policy.Change) Command {
 		if change.Old != nil && i == 0 {
 			before = change.Old.Ranges()
 		}
-		if p.packed = p.rule != nil && p.rule.Ranges() != nil; p.packed {
-			after = p.rule.Ranges()
+		if p.rule != nil {
+			after = cmp.Or(after, p.rule.Ranges())
+			p.packed = after != nil && p.rule.Ranges() == after
+		}
+		if p.packed {
 			p.rule = &policy.Rule{Policy: *p.rule.WithValues("-")}
 		}
 		c.policies = append(c.policies, p)
@@ -48,6 +52,15 @@ func ChangeList(changes []policy.Change) Command {
 		c.delta = before.Diff(after)
 	}
 	return c
+}
+
+// rules yields the policies that c stores.
+func (c listChange) rules(yield func(*policy.Rule) bool) {
+	for _, p := range c.policies {
+		if p.rule != nil && !yield(p.rule) {
+			return
+		}
+	}
 }
 
 func (listChange) kind() Type { return typeListChange }

@@ -138,3 +138,23 @@ func TestSmallChangeOfALongListHasMoreTime(t *testing.T) {
 		t.Errorf("another policy gets %v more", got)
 	}
 }
+
+// A policy file may change several packed lists at once.
+func TestChangeOfDifferentLists(t *testing.T) {
+	m := newMachine(t)
+	for round := range uint32(2) {
+		lists := map[string]*rangeset.Set{"a": scattered(round, 2000), "b": scattered(5000, 7000+round)}
+		var changes []policy.Change
+		for name, ranges := range lists {
+			r, err := policy.Compile(*(&policy.Policy{Name: name, Block: true}).WithRanges(ranges), bounds())
+			must(t, err)
+			changes = append(changes, policy.Change{Name: name, Old: m.View().Policies.Get(name), New: r})
+		}
+		m.must(byAda(ChangeList(changes).(listChange)))
+		for _, c := range changes {
+			if !m.View().Policies.Get(c.Name).Equal(&c.New.Policy) {
+				t.Errorf("round %d: policy %s does not have %s", round, c.Name, lists[c.Name])
+			}
+		}
+	}
+}

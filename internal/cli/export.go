@@ -12,12 +12,13 @@ import (
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/format/recordfile"
 	"github.com/rlserver/rlserver/internal/format/recordjson"
+	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 
 const exportHelp = `The output is a policy file for rlserver policies apply. Applying it unedited
-to the same server changes nothing. Temporary policies (those with EXPIRES)
-are left out, so that applying the file later cannot restore a lifted block.
+to the same server changes nothing. It leaves out what no file owns: policies
+with EXPIRES, and those of rlserver block and exempt. A backup has them.
 
 Example:
   rlserver policies export > policies.yaml
@@ -41,14 +42,15 @@ func exportPolicies(c *call) action {
 		if err != nil {
 			return err
 		}
-		permanent := slices.DeleteFunc(set, (*policy.Rule).Temporary)
-		if n := len(set) - len(permanent); n > 0 {
-			fmt.Fprintf(c.Stderr, "temporary policies are not exported (%d); RL.POLICY.LIST shows them\n", n)
+		owned := slices.DeleteFunc(set, func(r *policy.Rule) bool { return r.Temporary() || ops.IsIntervention(r) })
+		if n := len(set) - len(owned); n > 0 {
+			fmt.Fprintf(c.Stderr, "temporary policies and those of rlserver block and exempt are not exported (%d); "+
+				"RL.POLICY.LIST shows them\n", n)
 		}
 		if format == "json" {
-			return policy.WriteJSON(c.Stdout, permanent)
+			return policy.WriteJSON(c.Stdout, owned)
 		}
-		return policy.WriteYAML(c.Stdout, permanent)
+		return policy.WriteYAML(c.Stdout, owned)
 	}
 }
 

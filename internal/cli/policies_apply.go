@@ -20,7 +20,7 @@ const applyHelp = `FILE is YAML or JSON; use - for standard input. It has this f
       endpoint: POST /login
 
 Policies that the file does not name are DELETED, unless --keep is given.
-Temporary policies (those with EXPIRES) are neither deleted nor changed.
+Policies with EXPIRES, and those of rlserver block and exempt, stay as they are.
 The server applies all changes or none. The output marks each policy as
 added (+), changed (~) or deleted (-).
 
@@ -105,7 +105,7 @@ func (o *applyOptions) request(path string, body []byte) request {
 type applyResult struct {
 	Changes   []string // the changes that the server made, or would make in a dry run
 	Effects   []string // in a dry run, what the changes do to counts
-	Temporary []string // notes on the temporary policies that it left alone
+	Temporary []string // notes on the policies that it left alone
 	Warnings  []string // those about the file, and about conflicts with the policies that stay
 }
 

@@ -108,7 +108,7 @@ func TestTemporaryPoliciesStayOutOfFiles(t *testing.T) {
 	h.run(t, file, "apply", "-").expect(t, 0, "2 added", "")
 	h.run(t, file, "apply", "-").expect(t, 0, "nothing to change", "")
 	out := h.run(t, "", "export")
-	out.expect(t, 0, "plain", "temporary policies are not exported (1)")
+	out.expect(t, 0, "plain", "are not exported (1)")
 	if strings.Contains(out.stdout, "block") {
 		t.Errorf("the block is exported:\n%s", out.stdout)
 	}

@@ -42,7 +42,7 @@ func (m *memoryPolicies) View() *policy.View {
 
 func (m *memoryPolicies) Latest(done func(*policy.View, error)) { done(m.View(), nil) }
 
-func (m *memoryPolicies) Replace(set []*policy.Rule, keep bool, done func(error)) {
+func (m *memoryPolicies) ChangeList(changes []policy.Change, done func(error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.replaced != nil {
@@ -56,7 +56,7 @@ func (m *memoryPolicies) Replace(set []*policy.Rule, keep bool, done func(error)
 		return
 	}
 	m.writes++
-	next, err := m.view.Apply(m.view.Diff(set, keep), uint64(m.writes))
+	next, err := m.view.Apply(changes, uint64(m.writes))
 	if err == nil {
 		m.view = next
 	}

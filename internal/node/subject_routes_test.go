@@ -48,7 +48,7 @@ func TestBlockOfAnAddress(t *testing.T) {
 		"::ffff:10.1.1.2":  {"10.1.1.2", "carl ADDRESS 10.1.1.2"},
 		"2001:db8:a::/064": {"2001:db8:a::/064"}, // no address
 	} {
-		expectJSON(t, n, "/v1/block?client="+word, "{}", "policies apply deletes it", `"outcome":"blocked"`)
+		expectJSON(t, n, "/v1/block?client="+word, "{}", "until it is unblocked", `"outcome":"blocked"`)
 		for _, request := range requests {
 			expectReply(t, n, "RL.CHECK "+request, denied)
 		}
@@ -90,7 +90,7 @@ func TestBlockOfARange(t *testing.T) {
 	expectJSON(t, n, "/v1/block?range=2001:db8:9::1/128", "{}", `"outcome":"blocked"`)
 	expectReply(t, n, "RL.CHECK carl ADDRESS 2001:db8:9::1", denied)
 	expectReply(t, n, "RL.CHECK carl ADDRESS 2001:db8:9::2", allowed)
-	servertest.ExpectPut(t, "http://"+n.AdminAddr()+"/v1/policies", pagePolicies, http.StatusOK, "- block:2001:db8:9::1/128")
+	servertest.ExpectPut(t, "http://"+n.AdminAddr()+"/v1/policies", pagePolicies, http.StatusOK, "block and exempt stay (2)")
 }
 
 func TestBlockOfAList(t *testing.T) {

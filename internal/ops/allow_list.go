@@ -1,6 +1,8 @@
 package ops
 
 import (
+	"strings"
+
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/display"
@@ -32,6 +34,18 @@ func (q *inquiry) newAllowList(
 	return []*policy.Rule{rule}, nil
 }
 
+// IsIntervention reports whether rule, which may be nil, has the name and the form that the actions Block and Exempt
+// give their policies in every release. No policy file owns it.
+func IsIntervention(rule *policy.Rule) bool {
+	switch {
+	case rule == nil:
+		return false
+	case rule.Exempt:
+		return strings.HasPrefix(rule.Name, allowListPrefix) && rule.Scope == "" && conditionsOf(rule)[address.Attr] != nil
+	}
+	return isFromRoute(rule) && rule.Blocks() && rule.Priority == policy.MaxPriority
+}
+
 // ownAllowList returns the policy of the allow list that the subject names, if there is one.
 func (q *inquiry) ownAllowList(view *policy.View) []*policy.Rule {
 	if rule := view.Active(allowListPrefix+q.name, q.now); q.kind == kindList && rule != nil && rule.Exempt {
@@ -50,8 +64,7 @@ func (q *inquiry) exemptResult(n int64) []string {
 		if rule.Temporary() {
 			all = append(all, "It ends at "+display.Time(rule.Expires)+".")
 		} else {
-			all = append(all, "It lasts until rlserver unexempt or rlserver policies apply deletes it: "+
-				"add it to your file, apply with --keep, or use --for.")
+			all = append(all, "It lasts until rlserver unexempt removes it.")
 		}
 	}
 	return append(all, q.describeOutcome(n, "list", "To shorten it, add --shorten, or send shorten=true.")...)

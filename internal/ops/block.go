@@ -80,6 +80,10 @@ func (q *inquiry) store(
 				continue
 			}
 		}
+		shortens := request.Shorten && IsIntervention(old)
+		if err := view.KeepsPermanent(rule); err != nil && !shortens {
+			return nil, &Error{Conflict, err}
+		}
 		changes = append(changes, policy.Change{Name: rule.Name, Old: old, New: rule})
 	}
 	if q.kind == kindList {

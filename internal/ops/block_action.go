@@ -70,8 +70,7 @@ func (q *inquiry) blockResult(n int64) []string {
 	if newest.Temporary() {
 		all = append(all, "It ends at "+display.Time(newest.Expires)+".")
 	} else {
-		all = append(all, "It lasts until it is unblocked, or until rlserver policies apply deletes it: "+
-			"add it to your file, apply with --keep, or block for a time.")
+		all = append(all, "It lasts until it is unblocked.")
 	}
 	all = append(all, q.describeOutcome(n, "block", howToShorten)...)
 	for _, other := range q.blocking() {

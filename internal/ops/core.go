@@ -38,7 +38,7 @@ type Policies interface {
 	// Replace atomically stores all policies in set. It deletes all other policies unless keep is true. It leaves
 	// temporary policies alone.
 	Replace(set []*policy.Rule, keep bool, done func(err error))
-	// ChangeList makes all changes of one list, or none. Each old policy must still have its version.
+	// ChangeList makes all changes of one list or file, or none. Each old policy must still have its version.
 	ChangeList(changes []policy.Change, done func(error))
 	Bounds() limit.Bounds
 }

@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"slices"
@@ -34,11 +35,12 @@ type StoredPolicy struct {
 }
 
 // SetPolicy creates or replaces the policy ref, whose name rule must have.
-func (c *Core) SetPolicy(caller Caller, ref PolicyRef, rule *policy.Rule, done func(StoredPolicy, error)) {
+func (c *Core) SetPolicy(caller Caller, ref PolicyRef, given *policy.Rule, done func(StoredPolicy, error)) {
 	a := c.beginFor(caller, SetPolicy, ref.Name)
+	repeat := func() { c.SetPolicy(caller, ref, given, done) }
 	run(a, nil, done, func(view *policy.View, done func(StoredPolicy, error)) error {
 		now := c.Now()
-		rule, err := rule.StartingAt(now)
+		rule, err := given.StartingAt(now)
 		if err == nil {
 			rule = view.AssignBuckets([]*policy.Rule{rule}, true)[0]
 			change := policy.Change{Name: rule.Name, Old: view.Get(rule.Name), New: rule}
@@ -48,7 +50,19 @@ func (c *Core) SetPolicy(caller Caller, ref PolicyRef, rule *policy.Rule, done f
 			return &Error{Invalid, err}
 		}
 		covered := c.blocklistWarnings(caller, view, policy.Change{Name: rule.Name, New: rule})
-		a.storePolicy(view, rule, ref.IfVersion, func(rule *policy.Rule, err error) {
+		ifVersion := ref.IfVersion
+		if rule.Temporary() { // another writer may be storing a permanent one
+			seen := cmp.Or(view.Get(rule.Name), &policy.Rule{}).Version
+			ifVersion = cmp.Or(ifVersion, &seen)
+			if err := view.KeepsPermanent(rule); err != nil && *ifVersion == seen {
+				return &Error{Invalid, err}
+			}
+		}
+		a.storePolicy(view, rule, ifVersion, func(rule *policy.Rule, err error) {
+			if ref.IfVersion == nil && KindOf(err) == WrongVersion {
+				repeat()
+				return
+			}
 			stored := StoredPolicy{Rule: rule, Created: view.Active(ref.Name, now) == nil}
 			if err != nil {
 				done(stored, err)
@@ -123,11 +137,12 @@ type Replacement struct {
 type AppliedPolicies struct {
 	Changes   []policy.Change
 	Effects   []string // what the changes do to quotas in use; only a dry run counts that
-	Temporary []string // notes on the temporary policies, which stay as they are
+	Temporary []string // notes on the policies that no file owns: temporary ones, and those of IsIntervention
 	Warnings  []string
 }
 
-// ApplyPolicies makes all changes of a file, or none.
+// ApplyPolicies makes all changes of a file, or none. It writes only these changes, so a block that is stored
+// meanwhile stays. If another writer has changed one of the same policies, it compares again.
 func (c *Core) ApplyPolicies(ctx context.Context, caller Caller, put Replacement) (result AppliedPolicies, err error) {
 	a := c.begin(caller, ApplyPolicies)
 	a.dryRun = put.DryRun
@@ -139,14 +154,48 @@ func (c *Core) ApplyPolicies(ctx context.Context, caller Caller, put Replacement
 	if err != nil {
 		return result, &Error{Invalid, err}
 	}
+	for {
+		if result, err = a.applySet(ctx, set, warnings, put); KindOf(err) != WrongVersion {
+			return result, err
+		}
+		a.attrs = nil
+	}
+}
+
+// changesOfFile returns what a file with the policies set changes in view, and notes on what it leaves alone.
+func changesOfFile(view *policy.View, set []*policy.Rule, keep bool, now int64) (result AppliedPolicies, _ error) {
+	if err := view.KeepsPermanent(set...); err != nil {
+		return result, &Error{Invalid, err}
+	}
+	set, result.Temporary = view.Applicable(set, now)
+	staying := 0
+	for _, change := range view.Diff(view.AssignBuckets(set, keep), keep) {
+		switch {
+		case !IsIntervention(change.Old) && !IsIntervention(change.New):
+			result.Changes = append(result.Changes, change)
+		case change.New == nil:
+			staying++
+		default:
+			return result, errorf(Invalid, "policy %q belongs to rlserver block or exempt, so a file can neither "+
+				"add nor change it; remove it from the file, or give it a name without that prefix", change.Name)
+		}
+	}
+	if staying > 0 {
+		result.Temporary = append(result.Temporary, fmt.Sprintf("the policies of rlserver block and exempt stay (%d)", staying))
+	}
+	return result, nil
+}
+
+func (a *attempt) applySet(
+	ctx context.Context, set []*policy.Rule, warnings []policy.Warning, put Replacement,
+) (result AppliedPolicies, _ error) {
+	c, caller := a.core, a.caller
 	view, err := Wait(ctx, c.Policies.Latest)
 	if err != nil {
 		return result, err
 	}
-	set, result.Temporary = view.Applicable(set, c.Now())
-	set = view.AssignBuckets(set, put.Keep)
-	result.Changes = view.Diff(set, put.Keep)
-	if err := caller.refuseKeysInPolicies(view, result.Changes...); err != nil {
+	result, err = changesOfFile(view, set, put.Keep, c.Now())
+	if err := cmp.Or(err, caller.refuseKeysInPolicies(view, result.Changes...)); err != nil {
 		return AppliedPolicies{}, err
 	}
 	warnings = append(warnings, view.Conflicts(result.Changes)...)
@@ -165,12 +214,12 @@ func (c *Core) ApplyPolicies(ctx context.Context, caller Caller, put Replacement
 		return result, nil
 	}
 	for _, note := range result.Temporary {
-		c.Log.Info("applying a policy file left temporary policies alone", "note", note)
+		c.Log.Info("applying a policy file left policies alone", "note", note)
 	}
 	if !a.addDiff(namesByChange(result.Changes)) {
 		return result, nil
 	}
-	if err := finish(ctx, func(done func(error)) { a.stores().Policies.Replace(set, put.Keep, done) }); err != nil {
+	if err := finish(ctx, func(done func(error)) { a.stores().Policies.ChangeList(result.Changes, done) }); err != nil {
 		return result, err
 	}
 	for _, warning := range warnings {

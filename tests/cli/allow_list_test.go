@@ -34,7 +34,7 @@ func TestAllowList(t *testing.T) {
 
 		run(hooks+" --dry-run", "2 to add, 0 to remove")
 		decides("api", "a ADDRESS 192.0.2.7")
-		run(hooks, "The list meta is new", "policies apply deletes it")
+		run(hooks, "The list meta is new", "until rlserver unexempt")
 		decides("allowlist:meta", "a ADDRESS 192.0.2.7")
 		decides("allowlist:meta", "a ADDRESS 2001:db8::1")
 		decides("api", "a ADDRESS 2001:db8::2")
@@ -67,7 +67,7 @@ func TestAllowList(t *testing.T) {
 		decides("api", "a ADDRESS 192.0.2.7")
 
 		run(hooks, "The list meta is new")
-		run(apply, "allowlist:meta")
-		decides("api", "a ADDRESS 192.0.2.7")
+		run(apply, "- office")
+		decides("allowlist:meta", "a ADDRESS 192.0.2.7")
 	})
 }

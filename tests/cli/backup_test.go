@@ -264,7 +264,8 @@ func TestRestoreMergesOrForces(t *testing.T) {
 		set("RL.POLICY.SET api LIMIT 5 WINDOW 1h", "RL.POLICY.SET gone LIMIT 0 CLIENT x", "RL.POLICY.SET ban LIMIT 0 CLIENT y",
 			"RL.CLIENT.SET acme TIER free", "RL.ALLOW more 100 366d COST 10", "RL.ALLOW less 100 366d COST 10")
 		expectRun(t, n, "backup "+file, 0)
-		set("RL.POLICY.SET api LIMIT 6 WINDOW 1h", "RL.POLICY.DEL gone", "RL.POLICY.SET ban LIMIT 0 CLIENT y EXPIRES 1h",
+		set("RL.POLICY.SET api LIMIT 6 WINDOW 1h", "RL.POLICY.DEL gone",
+			"RL.POLICY.DEL ban", "RL.POLICY.SET ban LIMIT 0 CLIENT y EXPIRES 1h",
 			"RL.POLICY.SET newer LIMIT 0 CLIENT z", "RL.CLIENT.SET acme TIER pro",
 			"RL.ALLOW more 100 366d COST 5", "RL.RESET less", "RL.ALLOW less 100 366d COST 1", "RL.ALLOW new 100 366d")
 		expect := func(more, less int, policies map[string]int, tier string) {

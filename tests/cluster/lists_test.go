@@ -77,7 +77,7 @@ func TestMillionRangesInCluster(t *testing.T) {
 		before := entries()
 		run("500 added, 500 removed", "block", "--from", refreshed)
 		run("0 added, 0 removed", "block", "--from", refreshed)
-		run("", "policies", "apply", servertest.WriteFile(t, "all.yaml", run("packed:", "policies", "export")))
+		run("nothing to change", "policies", "apply", servertest.WriteFile(t, "all.yaml", run("policies:", "policies", "export")))
 		if n := entries() - before; n > 2 {
 			t.Errorf("one refresh and two writes without effect took %v entries, with a barrier", n)
 		}
