@@ -354,7 +354,7 @@ paths:
         default: {$ref: "#/components/responses/Error"}
     patch:
       operationId: changeClients
-      summary: Make a list of changes in order, all or none.
+      summary: Make a list of changes in order, all or none. Revoked API keys are left out, each with a warning.
       parameters:
         - $ref: "#/components/parameters/DryRun"
         - $ref: "#/components/parameters/Batch"
@@ -389,6 +389,10 @@ paths:
                       properties:
                         index: {type: integer, description: From 0.}
                         detail: {type: string}
+                  unchanged:
+                    type: array
+                    description: The clients whose change would only have added revoked API keys.
+                    items: {type: string}
                   warnings: {$ref: "#/components/schemas/Texts"}
         default: {$ref: "#/components/responses/Error"}
   /v1/clients/{name}:

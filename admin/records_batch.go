@@ -23,12 +23,13 @@ func (s *Server) changeRecords(w http.ResponseWriter, r *http.Request) error {
 		}
 		return s.ops.Refuse(s.caller(r), ops.ChangeClients, "", err)
 	}
-	refused, warnings, err := s.ops.ChangeRecords(r.Context(), s.caller(r), changes, dryRun)
+	result, err := s.ops.ChangeRecords(r.Context(), s.caller(r), changes, dryRun)
 	if err != nil {
 		return err
 	}
-	list, _ := json.Marshal(notNull(refused)) // encoding strings and ints cannot fail
-	writeJSON(w, http.StatusOK, withList(fmt.Appendf(nil, `{"refused": %s}`, list), "warnings", warnings))
+	list, _ := json.Marshal(notNull(result.Refused)) // encoding strings and ints cannot fail
+	text := withList(fmt.Appendf(nil, `{"refused": %s}`, list), "unchanged", result.Unchanged)
+	writeJSON(w, http.StatusOK, withList(text, "warnings", result.Warnings))
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/internal/base/yield"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // A Raft snapshot consists of a magic string, a version byte and sections. Each section has a kind,
@@ -24,7 +25,8 @@ const (
 	snapshotVersion = 1
 )
 
-// sectionEnd is the kind of the last section, which has no payload.
+// sectionEnd is the kind of the last section. Its payload has the revoked API keys. No entry depends on them, and
+// releases up to 0.7.0 skip that payload, so it needs no feature level.
 const sectionEnd = 0
 
 // section describes how one part of the state is stored in a Raft snapshot.
@@ -100,7 +102,7 @@ func (s *state) write(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return writeSection(w, sectionEnd, nil)
+	return writeSection(w, sectionEnd, s.history.Revoked.Append(nil))
 }
 
 // writeChunks writes a list that may be too long for one section. A section ends after perSection
@@ -175,13 +177,14 @@ func readState(r io.Reader) (*state, error) {
 		return nil, fmt.Errorf("raftfsm: the snapshot has version %d, this program reads %d: upgrade this node", v, snapshotVersion)
 	}
 	s := newState()
-	for {
+	for ended := false; !ended; {
 		kind, payload, err := readSection(r)
 		if err != nil {
 			return nil, fmt.Errorf("raftfsm: the snapshot is damaged: %w", err)
 		}
-		if kind == sectionEnd {
-			break
+		ended = kind == sectionEnd
+		if ended && len(payload) == 0 {
+			break // release 0.7.0 saves no revoked keys, so those of its history remain
 		}
 		d := newDecoder(payload)
 		s.readSection(kind, d)
@@ -219,6 +222,10 @@ func readSection(r io.Reader) (kind byte, payload []byte, err error) {
 
 // readSection reads the payload of a section into s.
 func (s *state) readSection(kind byte, d *decoder) {
+	if kind == sectionEnd {
+		s.history.Revoked = policy.ReadRevokedKeys(&d.Reader)
+		return
+	}
 	for _, part := range sections() {
 		if part.kind == kind {
 			part.restore(s, d)

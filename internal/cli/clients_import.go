@@ -30,9 +30,9 @@ const importHelp = `FILE is CSV or JSON Lines; use - for standard input. It has 
   acme,pro,second-secret,2026-01-31,eu
 
 Only client is required. api_key_hash takes a key's SHA-256 in hex; only hashes
-are sent. Keys are added, never revoked. An empty cell removes its value, and
-an absent column keeps it. The whole file is checked before the first change.
-An import that stops halfway exits with 2, and can be repeated.
+are sent. Keys are added, and revoked ones stay revoked. An empty cell removes
+its value, and an absent column keeps it. The whole file is checked before the
+first change. An import that stops halfway exits with 2, and can be repeated.
 
 For a billing system's export, name its columns with --column. Other columns
 are not sent, unless they have one of the headers above. An anchor in Unix
@@ -217,9 +217,16 @@ func (im *importer) checkRights(ctx context.Context, plan *recordfile.Plan) erro
 			return err
 		}
 		for _, warning := range reply.Warnings {
-			if !strings.HasSuffix(warning, display.ShortWindow) { // the effects have that, with a number
+			switch {
+			case strings.HasSuffix(warning, display.ShortWindow): // the effects have that, with a number
+			case strings.HasSuffix(warning, display.StaysRevoked):
+				im.warnings = append(im.warnings, warning)
+			default:
 				im.serverWarnings[warning] = 0
 			}
+		}
+		for _, name := range reply.Unchanged {
+			plan.Skip(name)
 		}
 		for _, r := range reply.Refused {
 			problems.Add(lines[min(r.Index, uint(len(lines)-1))], errors.New(input.Visible(r.Detail)))
@@ -295,7 +302,8 @@ type batchReply struct {
 		Index  uint
 		Detail string
 	}
-	Warnings []string
+	Unchanged []string // the clients whose rows differ only in revoked API keys
+	Warnings  []string
 }
 
 // importBatches iterates over the bodies of a plan's requests, each with the line of each of its changes.

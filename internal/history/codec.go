@@ -92,4 +92,5 @@ func (l *Log) Restore(r *wire.Reader) {
 	l.parts[p.class] = append(l.parts[p.class], p)
 	l.bytes[p.class] += p.size()
 	l.last = max(l.last, p.id)
+	l.noteRevoked(p.id, p.origin, p.edits)
 }

@@ -4,12 +4,22 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/policy"
 )
 
-// This file decides which API keys an undo gives a record.
+// This file decides which API keys an undo, an import or a restore gives a record.
 
 func (v Value) keys() Field { return v.field(keyWord) }
+
+// revokedKeys returns the keys that e takes from a record.
+func (e Edit) revokedKeys() []string {
+	if e.Kind != Record || e.Creates() {
+		return nil
+	}
+	before, after := e.Values()
+	return before.keys().without(after.keys()).Texts
+}
 
 // reversedKeys returns the current keys, without those that the change has added, and with those that it has
 // revoked. So the keys that were added or revoked since stay as they are.
@@ -56,15 +66,47 @@ func (c Change) revokedLater() map[string]uint64 {
 			undone[of] = true
 		default:
 			for e := range later.Edits() {
-				if e.Kind != Record || e.Creates() {
-					continue
-				}
-				before, after := e.Values()
-				for _, key := range before.keys().without(after.keys()).Texts {
+				for _, key := range e.revokedKeys() {
 					revoked[key] = later.ID
 				}
 			}
 		}
 	}
+	for e := range c.Edits() { // a later change that is forgotten or too large no longer shows its keys
+		for _, text := range e.revokedKeys() {
+			key, _ := policy.ParseKeyHash(text)
+			if later, _ := c.log.Get(c.log.Revoked.By(key)); later.ID > c.ID && later.Irreversible() != nil {
+				revoked[text] = later.ID
+			}
+		}
+	}
 	return revoked
+}
+
+// noteRevoked remembers the keys that edits revoke. Those of an undo do not count, so an undone import can be made again.
+func (l *Log) noteRevoked(id uint64, o Origin, edits []Edit) {
+	if o.undoes() != 0 {
+		return
+	}
+	l.Revoked.Unshare()
+	var slice yield.Slice
+	for _, e := range edits {
+		slice.Check()
+		for _, text := range e.revokedKeys() {
+			key, _ := policy.ParseKeyHash(text) // recordValue has written it
+			l.Revoked.Add(key, id)
+		}
+	}
+}
+
+// StaysRevoked returns a function that reports whether a key was revoked, and is in no record again. The earlier
+// writes of o's batch do not count, because an import or a restore may move a key with two of them.
+func (v *View) StaysRevoked(o Origin) func(policy.KeyHash) bool {
+	log := v.Log // begin changes it
+	own, _ := log.begin(o)
+	return func(key policy.KeyHash) bool {
+		_, owned := v.Policies.Records().Owner(key)
+		id := log.Revoked.By(key)
+		return !owned && id != 0 && id != own
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/yield"
+	"github.com/rlserver/rlserver/policy"
 )
 
 const (
@@ -121,6 +122,8 @@ type Log struct {
 	last  uint64              // the highest ID
 	parts [classCount][]*part // sorted by ID, and copied on write
 	bytes [classCount]int
+
+	Revoked policy.RevokedKeys // it outlasts the changes
 }
 
 // Add stores the result of Compare as a new change, or as more of its batch. It returns the change's ID, or 0 if
@@ -130,6 +133,7 @@ func (l *Log) Add(origin Origin, edits []Edit) (id uint64) {
 		return 0
 	}
 	id, origin = l.begin(origin)
+	l.noteRevoked(id, origin, edits)
 	var byClass [classCount][]Edit
 	var slice yield.Slice
 	for i, e := range edits {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/internal/report/display"
@@ -64,21 +65,32 @@ type Refusal struct {
 	Detail string `json:"detail"`
 }
 
-// ChangeRecords makes a list of valid changes in order, all or none. A dry run lists the changes that the
-// caller may not make. It can find all other conflicts itself, from the records that it sees.
+// ChangedRecords is the outcome of ChangeRecords.
+type ChangedRecords struct {
+	Refused   []Refusal
+	Unchanged []string // the clients whose change would only have added revoked API keys
+	Warnings  []string
+}
+
+// ChangeRecords makes a list of valid changes in order, all or none, but adds no revoked API key. A dry run lists the
+// changes that the caller may not make. It can find all other conflicts itself, from the records that it sees.
 func (c *Core) ChangeRecords(
 	ctx context.Context, caller Caller, changes []policy.RecordChange, dryRun bool,
-) (refused []Refusal, warnings []string, err error) {
+) (result ChangedRecords, err error) {
 	a := c.begin(caller, ChangeClients)
 	a.dryRun = dryRun
 	a.add("changes", len(changes))
 	defer func() { err = a.end(err) }()
 	if err := a.check(); err != nil {
-		return nil, nil, err
+		return result, err
 	}
-	view, err := Wait(ctx, c.CatchUp) // a dry run also works on a gateway
+	latest := c.Policies.Latest
+	if dryRun { // it also works on a gateway
+		latest = c.CatchUp
+	}
+	view, err := Wait(ctx, latest)
 	if err != nil {
-		return nil, nil, err
+		return result, err
 	}
 	names := map[bool][]string{} // by whether they are deleted
 	var slice yield.Slice
@@ -88,25 +100,56 @@ func (c *Core) ChangeRecords(
 		names[change.Delete] = append(names[change.Delete], change.Name)
 		if err := cmp.Or(caller.mayChange(change, view.Records()), caller.refuseKeysInRecord(view, change)); err != nil {
 			if !dryRun {
-				return nil, nil, fmt.Errorf("change %d: %w", i+1, err)
+				return result, fmt.Errorf("change %d: %w", i+1, err)
 			}
-			refused = append(refused, Refusal{i, err.Error()})
+			result.Refused = append(result.Refused, Refusal{i, err.Error()})
 		}
 	}
-	warnings = view.RecordWarnings(changes)
-	if len(refused) == 0 { // or the warning would tell of a record that the caller may not see
-		warnings = append(warnings, dateWarnings(view, changes)...)
+	result.Warnings = view.RecordWarnings(changes)
+	if len(result.Refused) == 0 { // or the warnings would tell of a record that the caller may not see
+		revoked, unchanged := a.dropRevokedKeys(changes)
+		result.Warnings = slices.Concat(result.Warnings, dateWarnings(view, changes), revoked)
+		result.Unchanged = unchanged
 	}
 	if dryRun || len(changes) == 0 {
-		return refused, warnings, nil
+		return result, nil
 	}
 	if err := a.writeRecords(ctx, changes); err != nil {
-		return nil, nil, err
+		return result, err
 	}
 	a.addNames("changed", names[false])
 	a.addNames("deleted", names[true])
-	c.warnOfRecords(warnings)
-	return nil, warnings, nil
+	c.warnOfRecords(result.Warnings)
+	return result, nil
+}
+
+// dropRevokedKeys takes the revoked API keys out of changes, with a note for each. unchanged has the clients whose
+// change then does nothing. The node must have caught up with the leader.
+func (a *attempt) dropRevokedKeys(changes []policy.RecordChange) (notes, unchanged []string) {
+	if a.core.History == nil {
+		return nil, nil
+	}
+	view := a.core.History.View()
+	revoked := view.StaysRevoked(a.origin())
+	var slice yield.Slice
+	for i := range changes {
+		slice.Check()
+		change := &changes[i]
+		if !slices.ContainsFunc(change.AddKeys, revoked) {
+			continue
+		}
+		for _, key := range change.AddKeys {
+			if revoked(key) {
+				notes = append(notes, fmt.Sprintf("the API key %.8s… of client %q%s", key, change.Name, display.StaysRevoked))
+			}
+		}
+		change.AddKeys = slices.DeleteFunc(change.AddKeys, revoked)
+		old, exists := view.Policies.Records().Get(change.Name)
+		if _, differs, err := change.Preview(old); exists && !differs && err == nil {
+			unchanged = append(unchanged, change.Name)
+		}
+	}
+	return notes, unchanged
 }
 
 func (a *attempt) writeRecords(ctx context.Context, changes []policy.RecordChange) error {

@@ -98,6 +98,8 @@ func (x *restorer) restore(ctx context.Context, c *backup.Contents) error {
 	plan := backup.Planner{Force: x.options.Force, Now: x.core.Now(), Bounds: x.core.Policies.Bounds(), Report: &x.report}
 	policies := plan.Policies(view, c.Policies)
 	domains := plan.Domains(set, c.Domains)
+	revoked, _ := x.dropRevokedKeys(c.Clients)
+	x.report.Notes = append(x.report.Notes, revoked...)
 	clients := plan.Clients(view.Records(), c.Clients)
 	grants := plan.Grants(view.Records(), c.Grants)
 	switch {

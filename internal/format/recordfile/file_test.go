@@ -143,7 +143,7 @@ func TestErrors(t *testing.T) {
 		{"client;api_key\na;4,56E+15\n", "line 2: api_key is a number that a spreadsheet has rounded"},
 		{"client,api_key\na,#N/A\n", "line 2: api_key is #N/A"},
 		{"client,api_key\na,K1\nb,\nb,K1\n", "line 4: another client has the same API key in line 2"},
-		{"client,api_key\nz,K2\nb,K1\na,K1\n", "line 2: the API key belongs to client \"old\"; revoke it there first\nline 4: another"},
+		{"client,api_key\nz,K2\nb,K1\na,K1\n", "line 2: the API key belongs to client \"old\"; move it with clients set\nline 4: another"},
 		{"client,api_key\na,K1\na,K2\n", `line 3: the API key belongs to client "old"`},
 		{"client,api_key\n" + manyKeys.String(), `line 2: client "old" may have at most 1000 API keys`},
 		{"client,api_key\n" + manyKeys.String() + "old,K1\n", "line 1002: a client may have at most 1000"},

@@ -36,6 +36,15 @@ const (
 // Len returns the number of changes.
 func (p *Plan) Len() int { return p.Added + p.Changed + p.Deleted }
 
+// Skip leaves out the change of an existing record, and counts that as unchanged.
+func (p *Plan) Skip(client string) {
+	if first, listed := p.file.rows.find(client); listed && p.outcomes[first] == changed {
+		p.outcomes[first] = unchanged
+		p.Changed--
+		p.Unchanged++
+	}
+}
+
 // Changes iterates over the deletions, which may free keys, and then over the other changes by name. Every
 // change may be repeated.
 func (p *Plan) Changes(yield func(*Change) bool) {
@@ -135,7 +144,7 @@ func (p *planner) keepKeys(record *policy.Record, listed []policy.KeyHash) {
 			continue
 		}
 		if row, _ := p.keys.find(key[:]); row.name != nil {
-			p.conflicts.Add(row.line, fmt.Errorf("the API key belongs to client %q; revoke it there first", record.Name))
+			p.conflicts.Add(row.line, fmt.Errorf("the API key belongs to client %q; move it with clients set", record.Name))
 		}
 	}
 }

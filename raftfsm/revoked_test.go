@@ -1,0 +1,48 @@
+package raftfsm
+
+import (
+	"bytes"
+	"io"
+	"testing"
+
+	"github.com/rlserver/rlserver/internal/history"
+	"github.com/rlserver/rlserver/policy"
+)
+
+func TestRevokedKeysOutlastTheHistory(t *testing.T) {
+	m, key := newMachine(t), policy.KeyHash{1}
+	m.must(byAda(recordsOf(policy.RecordChange{Name: "acme", AddKeys: []policy.KeyHash{key}})))
+	before := m.View()
+	m.must(byAda(recordsOf(policy.RecordChange{Name: "acme", Delete: true})))
+	level := m.View().UsedLevel()
+	expectRevoked := func(what string, snapshot []byte) {
+		t.Helper()
+		f := NewFSM(nil)
+		if err := f.Restore(io.NopCloser(bytes.NewReader(snapshot))); err != nil {
+			t.Fatal(err)
+		}
+		if revoked := f.View().History().StaysRevoked(history.Origin{}); !revoked(key) || revoked(policy.KeyHash{2}) {
+			t.Errorf("%s has the wrong revoked keys", what)
+		}
+	}
+
+	// Release 0.7.0 writes the last section without a payload.
+	const framing = 9
+	saved := m.bytes()
+	old := bytes.NewBuffer(saved[:len(saved)-framing-len(m.View().history.Revoked.Append(nil))])
+	if err := writeSection(old, sectionEnd, nil); err != nil {
+		t.Fatal(err)
+	}
+	expectRevoked("a snapshot of 0.7.0", old.Bytes())
+
+	for i := range 10_000 {
+		m.must(byAda(recordsOf(policy.RecordChange{Name: "globex", Delete: i%2 == 1})))
+	}
+	if _, kept := m.View().history.Get(2); kept {
+		t.Fatal("the history still has the revocation")
+	}
+	expectRevoked("a later snapshot", m.bytes())
+	if len(before.history.Revoked.Append(nil)) > 0 || m.View().UsedLevel() != level {
+		t.Error("the revocation has changed an earlier view, or the feature level")
+	}
+}
