@@ -75,7 +75,8 @@ paths:
         in: query
         description: |
           A client, its API key or an address, and never a range. Without policy, it is also looked up as a value
-          of PER, as a key of RL.ALLOW and as a value in Envoy's descriptors.
+          of PER, as a key of RL.ALLOW and as a value in Envoy's descriptors. An address loses its port, brackets
+          and spaces, unless a record or a block has exactly this name, or attrs has address.
           A request needs client, bucket, key, range or list.
         schema: {type: string}
         example: acme
@@ -128,8 +129,8 @@ paths:
         - name: allow_wide
           in: query
           description: |
-            Accept addresses that look cut off, such as 203.0.113.0/2: a range that is wider than /8 (IPv6: /16)
-            and has bits after its prefix. An allow list needs this for any range of that width.
+            Accept a range that is wider than /8 (IPv6: /16), except /0. A blocklist needs this only for a range
+            that looks cut off because it has bits after its prefix, such as 203.0.113.0/2.
           schema: {type: boolean, default: false}
       requestBody: &blockBody
         required: true
