@@ -1,6 +1,14 @@
 package policy
 
-import "github.com/rlserver/rlserver/internal/base/wire"
+import (
+	"bytes"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/internal/request/apikey"
+	"github.com/rlserver/rlserver/internal/request/urlpath"
+)
 
 // OfCustomer reports whether a policy's bucket belongs to a client that has a record, because its PER includes
 // client, user or api_key. A client whose record a recent change has deleted still counts while an undo can bring
@@ -20,6 +28,57 @@ func (v *View) OfCustomer(bucket []byte) bool {
 		return false
 	}
 	return v.records.named(client) != nil || v.detours != nil && v.detours.has(client, client)
+}
+
+// OfPlan reports whether a bucket may hold a bill although its client has no record: its policy is for a tier or a
+// client, or has an overage, and visitors cannot create such buckets at will. burst is that of the bucket's spec, and
+// tells the policies of a shared bucket apart.
+func (v *View) OfPlan(bucket []byte, burst int64) bool {
+	plans := v.plansOfKey(bucket)
+	chargedAsAnyone := func(r *Rule) bool { return !r.mayBeBilled() && r.Spec.Burst == burst }
+	if plans.Count == 0 || slices.ContainsFunc(plans.General, chargedAsAnyone) {
+		return false
+	}
+	if !isChosenByVisitors(bucket) {
+		return plans.Count > 1 || plans.First.mayBeBilled()
+	}
+	_, client := subjectsOf(bucket)
+	namesClient := func(r *Rule) bool { return slices.Contains(r.ClientValues(), string(client)) }
+	return plans.Count > len(plans.General) && slices.ContainsFunc(plans.Selected(&Request{Client: client}, bucket), namesClient)
+}
+
+func (r *Rule) mayBeBilled() bool {
+	return r.TierValues() != nil || r.ClientValues() != nil || r.Overage != 0
+}
+
+// isChosenByVisitors reports whether a bucket's key has an address or a hashed secret, or else nothing but parts of a URL.
+func isChosenByVisitors(bucket []byte) bool {
+	var hasURLPart, hasCaller bool
+	key := wire.NewReader(bucket)
+	key.Bytes()
+	for range key.Count() {
+		name := string(key.Bytes())
+		value := perValueOf(bucket, name)
+		_, afterLabel, _ := bytes.Cut(value, []byte(":")) // as in ip:192.0.2.1
+		switch {
+		case isAddress(value), isAddress(afterLabel), bytes.HasPrefix(value, []byte(apikey.HashPrefix)):
+			return true
+		case name == attrEndpoint, name == urlpath.HostAttr, starOf(name) > 0, parameterOf(name) != "":
+			hasURLPart = true
+		case name != attrTier && len(value) > 0:
+			hasCaller = true
+		}
+	}
+	return hasURLPart && !hasCaller
+}
+
+func isAddress(value []byte) bool {
+	_, isRange := address.ParseRangeBytes(value)
+	if isRange || !bytes.Contains(value, []byte(":")) {
+		return isRange
+	}
+	_, hasPort := address.ParseBytes(value)
+	return hasPort
 }
 
 // OnlyPerClient reports whether a bucket's policy has exactly PER client, and so one bucket for each client.

@@ -54,7 +54,8 @@ func (s *Store) facts(sl *slot, k kind, key []byte, now int64) account.Facts {
 		f.Gaps = g.Gaps
 	}
 	if bucket := k.bucketKey(key); bucket != nil {
-		view, f.Customer = s.view(), f.MemoryFull && s.ofCustomer(bucket)
+		view = s.view()
+		f.Customer = f.MemoryFull && (s.ofCustomer(bucket) || view.OfPlan(bucket, 0))
 		if plans := s.plans.Load(); plans != nil {
 			f.Followed = *plans
 		}

@@ -144,7 +144,7 @@ func (s *Store) evictExcess(now int64, req requester) {
 // evict tries to delete buckets, and returns their number, which is 0 if it finds no candidate. The
 // number includes candidates that another goroutine charged or deleted first.
 func (s *Store) evict(now int64, req requester) int {
-	if n := s.evictStrangers(now, req); n > 0 || req.rank == strangerRank || s.lacksRecords() {
+	if n := s.evictStrangers(now, req); n > 0 || s.lacksRecords() {
 		return n
 	}
 	return s.evictCustomers(now, req)
@@ -229,7 +229,7 @@ func (s *Store) countEviction(sl *slot, r rank) {
 		return
 	}
 	s.counters.evictedNotFull.Add(1)
-	if r != strangerRank {
+	if r >= detailRank {
 		s.counters.evictedCustomers.Add(1)
 	}
 }

@@ -121,8 +121,9 @@ func checkStore(tb rapid.TB, s *Store) {
 		if got := s.kept[i].Load(); got != kept {
 			tb.Errorf("slot %d: kept = %d, want %d", i, got, kept)
 		}
+		ranks := []rank{strangerRank, planDetailRank, planRank, detailRank, customerRank}
 		listed := func(r rank) bool { return s.pools[sl.level(r)].has(uint16(i)) }
-		if inSlot == 0 && listed(strangerRank) || inSlot > 0 && !listed(strangerRank) && !listed(detailRank) && !listed(customerRank) {
+		if inSlot == 0 && listed(strangerRank) || inSlot > 0 && !slices.ContainsFunc(ranks, listed) {
 			tb.Errorf("slot %d has %d keys, but is in the wrong pools", i, inSlot)
 		}
 		if err := checkSlab(sl); err != nil {

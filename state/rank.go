@@ -7,12 +7,14 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// rank orders entries for eviction before their cost does. An entry is evicted only for one of at least its rank, and
-// only if none of a lower rank is stored. A customer is a client with a record.
+// rank orders entries for eviction before their cost does. An entry is evicted only if none of a lower rank is stored,
+// and a customer's only for one of at least its rank. A customer is a client with a record.
 type rank uint8
 
 const (
-	strangerRank rank = iota // everything but the quotas of customers
+	strangerRank   rank = iota // everything but the following quotas
+	planDetailRank             // like detailRank, for a plan
+	planRank                   // for a quota that may hold a bill although its client has no record; see policy.View.OfPlan
 	// detailRank is for a customer's quota with further PER values. Requests choose these, so such buckets can be many.
 	detailRank
 	customerRank
@@ -69,15 +71,23 @@ func (s *Store) rankOf(k kind, key []byte, spec *limit.Spec) rank {
 		return strangerRank
 	}
 	switch bucket := k.bucketKey(key); {
-	case bucket == nil || !s.ofCustomer(bucket):
-		return strangerRank
-	case policy.OnlyPerClient(bucket):
-		return customerRank
+	case bucket == nil:
+	case s.ofCustomer(bucket):
+		return byPer(bucket, customerRank, detailRank)
+	case s.view().OfPlan(bucket, spec.Burst):
+		return byPer(bucket, planRank, planDetailRank)
 	}
-	return detailRank
+	return strangerRank
 }
 
-// hasRoomFor reports whether r may take n more bytes, which are not worth an eviction unless they are a customer's.
+func byPer(bucket []byte, onlyClient, other rank) rank {
+	if policy.OnlyPerClient(bucket) {
+		return onlyClient
+	}
+	return other
+}
+
+// hasRoomFor reports whether r may take n more bytes, which are not worth an eviction unless they belong to a ranked quota.
 func (s *Store) hasRoomFor(r *Record, n int64) bool {
 	return s.memory.excess()+n <= 0 || s.rankOf(r.kind(), r.Key, &r.Spec) != strangerRank
 }
@@ -101,12 +111,14 @@ func (s *Store) reserveFor(at *address, r *Record, now int64) bool {
 }
 
 // evictCustomers is evict for the higher ranks. It stops at a level with entries that must stay, because visitors
-// could otherwise fill the memory with strict buckets, and so have customers evict each other.
+// could otherwise fill the memory with strict buckets, and so have customers evict each other. As a last resort
+// anyone may evict a plan's quota, or else an application that gives its visitors a tier could let them lock out all others.
 func (s *Store) evictCustomers(now int64, req requester) int {
-	highest := 2*level(req.rank) + 1
+	mayEvict := max(req.rank, planRank)
+	highest := 2*level(mayEvict) + 1
 	if req.slot != nil {
 		req.slot.mu.Lock()
-		highest = req.slot.level(req.rank)
+		highest = req.slot.level(mayEvict)
 		req.slot.mu.Unlock()
 	}
 	for at := ownStrangers + 1; at <= highest && s.pools[at-1].isEmpty(); at++ {

@@ -263,3 +263,70 @@ func TestCustomersOutlastAStartWithTooManyKeys(t *testing.T) {
 		t.Errorf("%d customers lost their counts: %+v", s.lost(), s.Stats())
 	}
 }
+
+// ask returns the bucket that a policy has for a client, who has the same value as its address, team and query.
+func (s *shop) ask(name, client string) Ask {
+	rule, about := s.view.Get(name), &policy.Request{Client: []byte(client), Endpoint: []byte("/" + client)}
+	for _, attr := range []string{"address", "team", "query.q"} {
+		about.Attrs = append(about.Attrs, policy.RequestAttr{Name: []byte(attr), Value: about.Client})
+	}
+	return Ask{Slot: Slot(about.Client), Key: rule.Bucket(nil, about), Spec: rule.Spec}
+}
+
+func TestRankOfAQuotaWithoutARecord(t *testing.T) {
+	const shared = "p WINDOW 1mo BUCKET b LIMIT 10; pro WINDOW 1mo BUCKET b TIER pro; own WINDOW 1mo BUCKET b CLIENT 192.0.2.1"
+	for _, test := range []struct {
+		policies, name, client string
+		want                   rank
+	}{
+		{"p WINDOW 1mo TIER pro", "p", "acme", planRank},
+		{"p WINDOW 1d TIER pro", "p", "a.b.c@example.com", planRank},
+		{"p WINDOW 1mo CLIENT acme", "p", "acme", planRank},
+		{"p WINDOW 1mo CLIENT 192.0.2.1", "p", "192.0.2.1", planRank},
+		{"p WINDOW 1mo OVERAGE 5", "p", "acme", planRank},
+		{"p WINDOW 1mo TIER pro PER team", "p", "acme", planDetailRank},
+		{"p WINDOW 1mo TIER pro PER client,endpoint", "p", "acme", planDetailRank},
+		{"p WINDOW 1mo CLIENT acme PER -", "p", "acme", planDetailRank},
+		{shared, "pro", "acme", planRank},
+		{shared, "own", "192.0.2.1", planRank},
+
+		{shared, "p", "acme", strangerRank},
+		{shared, "pro", "192.0.2.2", strangerRank},
+		{"p WINDOW 1mo", "p", "acme", strangerRank},
+		{"p WINDOW 1mo MODE shadow", "p", "acme", strangerRank},
+		{"p WINDOW 1h TIER pro", "p", "acme", strangerRank},
+		{"p WINDOW 1mo CLIENT 192.0.2.0/24", "p", "192.0.2.1", strangerRank},
+		{"p WINDOW 1mo OVERAGE 5", "p", "192.0.2.1", strangerRank},
+		{"p WINDOW 1mo TIER free", "p", "2001:db8::/64", strangerRank},
+		{"p WINDOW 1mo TIER free", "p", "192.0.2.1:51234", strangerRank},
+		{"p WINDOW 1mo TIER free", "p", "ip:2001:db8::1", strangerRank},
+		{"p WINDOW 1mo TIER free", "p", "sha256:9f86d081884c-04d2", strangerRank},
+		{"p WINDOW 1mo TIER free PER team,address PREFIX4 24", "p", "192.0.2.1", strangerRank},
+		{"p WINDOW 1mo TIER free PER tier,endpoint", "p", "acme", strangerRank},
+		{"p WINDOW 1mo TIER free PER query.q", "p", "acme", strangerRank},
+	} {
+		s := &shop{owner: newUncheckedOwner(t, test.policies)}
+		a := s.ask(test.name, test.client)
+		if got := s.rankOf(bucketKind, a.Key, &a.Spec); got != test.want {
+			t.Errorf("%s, bucket of %s in %s: rank %d, want %d", test.policies, test.client, test.name, got, test.want)
+		}
+	}
+}
+
+// Clients choose their names in the tier free, and so fill its rank.
+func TestPlansLeaveRoomForOthers(t *testing.T) {
+	s := newShop(t, 100, 64<<10)
+	s.apply(shopPolicies + "; free SCOPE f WINDOW 1y LIMIT 1 TIER free")
+	s.eachUses()
+	paths := s.bucket("paths", s.customers[0], "/")
+	s.must(s.use(paths, 1))
+	for i := range 3000 {
+		s.now += 1000
+		s.must(s.use(s.ask("free", fmt.Sprint("visitor", i)), 1))
+	}
+	rate := s.ask("rate", "192.0.2.1")
+	s.must(s.use(rate, 1))
+	if s.lost() > 0 || s.used(paths) != 1 || s.used(rate) != 1 || s.Stats().EvictedCustomers > 0 {
+		t.Errorf("%d customers lost their counts: %+v", s.lost(), s.Stats())
+	}
+}

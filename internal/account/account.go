@@ -21,7 +21,7 @@ type Facts struct {
 	Replica bool  // another node owns the slot
 
 	MemoryFull bool
-	Customer   bool // the client has a record; it matters only if memory is full
+	Customer   bool // the client has a record or a plan; it matters only if memory is full
 
 	History History // nil if the bucket cannot have detours
 	Plans   Plans   // of the node's policies; only a quota needs them

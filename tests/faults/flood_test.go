@@ -83,6 +83,49 @@ func TestResetsAndReplicasOutlastAFlood(t *testing.T) {
 	})
 }
 
+// The clients have no records. Their counts must also last on the replicas, and through a start with full memory.
+func TestPlansOutlastAFloodOfAddresses(t *testing.T) {
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestClusterOf(t, 3, nil, "--max-memory", "1mb")
+		long := strings.Repeat("v", 100) // it fills the memory sooner
+		s.Nodes[0].Do(t, "RL.POLICY.SET "+long+" TIER visitor LIMIT 5 WINDOW 1y ALGO fixed-window")
+		q := s.newQuotas(t, 100, "TIER pro "+loosely)
+		flood := func(network int) {
+			for i := range 100 {
+				var visits []string
+				for host := range 150 {
+					visits = append(visits, fmt.Sprintf("RL.CHECK 10.%d.%d.%d TIER visitor COST 5", network, i, host))
+				}
+				if _, err := exchange(t, s.Nodes[0], visits...); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		expectBills := func(when string) {
+			for i, reply := range q.send(s.Nodes[0], "RL.USAGE %s TIER pro") {
+				if !strings.Contains(reply, " used :7 ") {
+					t.Fatalf("client %d %s: %s", i, when, reply)
+				}
+			}
+		}
+		q.useAll(s.Nodes[0], 7, "TIER pro")
+		flood(0)
+		flood(1)
+		if strings.Contains(adminGet(t, s.Nodes[0], "/metrics"), "rlserver_evictions_total{kind=\"used\"} 0\n") {
+			t.Fatal("the flood has evicted nothing")
+		}
+		expectBills("after the flood")
+		s.Nodes[2].Kill(t)
+		expectAllServed(t, s.Nodes[:2]...)
+		expectBills("on its replica")
+		killAll(t, s.Nodes[:2]...)
+		startTogether(t, s.Nodes[:2]...)
+		flood(2)
+		expectBills("after a restart")
+	})
+}
+
 func TestEvictedCustomersAreReported(t *testing.T) {
 	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {

@@ -67,7 +67,7 @@ func openOffice(r *randomRun, seed uint64) *office {
 		r.t.Fatal(output)
 	}
 	first.Do(r.t, (&plan{name: spareTier}).command(monthly))
-	first.Do(r.t, "RL.POLICY.SET visitors TIER visitor LIMIT 5 WINDOW 1d ONERROR closed")
+	first.Do(r.t, "RL.POLICY.SET visitors ATTR kind visitor LIMIT 5 WINDOW 1d ONERROR closed")
 	harness.WaitPolicy(r.t, o.entrances, "visitors")
 	o.addKeys()
 	r.ask(first, r.ledger.accounts, func(a *account) (string, *entry) { return chargeOf(a, 1000+o.random.IntN(1000)) })

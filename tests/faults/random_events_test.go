@@ -265,7 +265,7 @@ func (r *randomRun) flood() bool {
 	var visits []string
 	for _, length := range []int{longestName, 16} {
 		for range len(r.Nodes) * maxMemory / longestName {
-			visits = append(visits, fmt.Sprintf("RL.CHECK %0*x TIER visitor COST 5", length, r.random.Uint64()))
+			visits = append(visits, fmt.Sprintf("RL.CHECK %0*x ATTR kind visitor COST 5", length, r.random.Uint64()))
 		}
 	}
 	for part := range slices.Chunk(visits, 200) {

@@ -92,7 +92,8 @@ func (j *judge) steps() (all []step) {
 		all = append(all, j.stepsOf(e)...)
 		all = append(all, j.strayRefunds(e)...)
 	}
-	if j.stranger {
+	hasPlan := j.plan.keyDays == 0 && len(j.mistakes) == 0
+	if j.stranger && !hasPlan {
 		all = append(all, step{period: period{j.flooded, never()}, operator: setTo, doubts: []rule{evictedStranger}})
 	}
 	for _, s := range j.service {
