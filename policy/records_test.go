@@ -48,7 +48,7 @@ func TestKeyHash(t *testing.T) {
 		}
 	}
 	for length, valid := range map[int]bool{0: false, 1: true, MaxAPIKey: true, MaxAPIKey + 1: false} {
-		if _, err := HashKey(make([]byte, length)); (err == nil) != valid {
+		if _, err := HashKey([]byte(strings.Repeat("k", length))); (err == nil) != valid {
 			t.Errorf("%d bytes: %v", length, err)
 		}
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -108,7 +109,11 @@ func hashKeyFiles(flag string, paths []string, stdin io.Reader) (hashes []policy
 		if err != nil {
 			return nil, err
 		}
-		if err := input.CheckSecretLine(key); err != nil && flag == addKeyFlag { // any stored key can be revoked
+		if flag != addKeyFlag { // any stored key can be revoked
+			hashes = append(hashes, sha256.Sum256([]byte(key)))
+			continue
+		}
+		if err := input.CheckSecretLine(key); err != nil {
 			return nil, fmt.Errorf("%s: %s: line 1: %w", flag, path, err)
 		}
 		hash, err := policy.HashKey([]byte(key))

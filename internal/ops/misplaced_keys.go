@@ -2,6 +2,7 @@ package ops
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"fmt"
 	"iter"
 	"maps"
@@ -81,8 +82,7 @@ func (t clearText) keys(records *policy.Records) iter.Seq2[string, string] {
 
 // ownerOfKey returns the client that has exactly word as an API key, unless word is also the name of a record.
 func ownerOfKey(records *policy.Records, word string) (client string, isKey bool) {
-	hash, err := policy.HashKey([]byte(word))
-	if client, isKey = records.Owner(hash); err != nil || !isKey {
+	if client, isKey = records.Owner(sha256.Sum256([]byte(word))); !isKey {
 		return "", false
 	}
 	_, isName := records.Get(word)
