@@ -81,7 +81,8 @@ func (f *File) readCSV(text []byte, rest io.Reader) error {
 			"If the column has another name, import with --column client=HEADER", maxHeaderLine)
 	}
 	above := input.LineAt(text, t.offset) - 1
-	r := newCSVReader(io.MultiReader(bytes.NewReader(text[t.offset:]), rest), t.separator)
+	f.source.Reader = io.MultiReader(bytes.NewReader(text[t.offset:]), rest)
+	r := newCSVReader(&f.source, t.separator)
 	_, _ = r.Read() // findHeader has read this row
 	headerLine, _ := r.FieldPos(0)
 	if len(bytes.TrimSpace(text[:t.offset])) > 0 {
@@ -91,6 +92,7 @@ func (f *File) readCSV(text []byte, rest io.Reader) error {
 		return fmt.Errorf("line %d: %w", above+headerLine, err)
 	}
 	for {
+		f.source.endRow()
 		cells, err := r.Read()
 		if errors.Is(err, io.EOF) {
 			return nil
@@ -99,10 +101,10 @@ func (f *File) readCSV(text []byte, rest io.Reader) error {
 			f.problems.Add(above+bad.StartLine, fmt.Errorf(`%w; put the cell in quotes, and write " in it as ""`, bad.Err))
 			continue
 		}
-		if err != nil {
-			return err
-		}
 		line, _ := r.FieldPos(0)
+		if err != nil {
+			return fmt.Errorf("line %d: %w", above+line, err)
+		}
 		if err := f.readCells(&t, cells, above+line); err != nil {
 			f.problems.Add(above+line, err)
 		}
@@ -110,6 +112,9 @@ func (f *File) readCSV(text []byte, rest io.Reader) error {
 }
 
 func (f *File) useHeaders(t *table) error {
+	if len(t.cells) > maxColumns {
+		return errColumns
+	}
 	seen := map[string]int{}
 	for i, header := range t.cells {
 		column := ""

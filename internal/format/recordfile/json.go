@@ -3,7 +3,6 @@ package recordfile
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -21,32 +20,16 @@ type jsonRows struct {
 	columns  map[string]string                      // by field
 	watchers map[string]func(text string, line int) // by field; nil for most
 
-	text *lineCounter
-	line int // of row
-
 	row     *Change
+	line    int             // of row
 	seen    map[string]bool // the columns of row
 	invalid error           // the first error in a value of row
 }
 
-// lineCounter counts the ends of lines that are read.
-type lineCounter struct {
-	io.Reader
-
-	ended int
-}
-
-// Read implements io.Reader. It reads little at a time, because readRow counts the lines that are buffered.
-func (c *lineCounter) Read(b []byte) (int, error) {
-	n, err := c.Reader.Read(b[:min(len(b), 4<<10)])
-	c.ended += bytes.Count(b[:n], []byte("\n"))
-	return n, err
-}
-
-func (f *File) readJSON(text io.Reader) error {
-	r := jsonRows{file: f, columns: map[string]string{}, text: &lineCounter{Reader: text}, seen: map[string]bool{}}
+func (f *File) readJSON() error {
+	r := jsonRows{file: f, columns: map[string]string{}, seen: map[string]bool{}}
 	r.watchers = map[string]func(string, int){}
-	r.Reader = recordjson.NewStreamReader(r.text)
+	r.Reader = recordjson.NewStreamReader(&f.source)
 	for r.PeekKind() != 0 || len(bytes.TrimLeft(r.UnreadBuffer(), " \t\n")) > 0 {
 		var err error
 		if r.PeekKind() == '[' {
@@ -59,6 +42,9 @@ func (f *File) readJSON(text io.Reader) error {
 			break
 		}
 	}
+	if f.source.exceeded != nil {
+		return fmt.Errorf("line %d: %w", max(r.line, 1), f.source.exceeded)
+	}
 	if f.rows.len()+f.undated.len()+f.filter.leftOut.len() == 0 {
 		f.Notes = nil // the file has another form, in which the names of fields may be keys
 		return nil
@@ -68,12 +54,13 @@ func (f *File) readJSON(text io.Reader) error {
 
 func (r *jsonRows) readRow() error {
 	ahead := bytes.TrimLeft(r.UnreadBuffer(), ", \t\n") // the caller has peeked at the row
-	r.line = 1 + r.text.ended - bytes.Count(ahead, []byte("\n"))
+	r.line = 1 + r.file.source.lines - bytes.Count(ahead, []byte("\n"))
 	r.row, r.invalid = &Change{Line: r.line}, nil
 	clear(r.seen)
 	if err := r.Object(r.readField); err != nil {
 		return err
 	}
+	r.file.source.endRow()
 	if err := r.file.endRow(r.row, r.invalid); err != nil {
 		r.file.problems.Add(r.line, err)
 	}
@@ -89,6 +76,9 @@ func (r *jsonRows) readField(field string) error {
 	}
 	column, known := r.columns[field]
 	if !known {
+		if len(r.columns) == maxColumns {
+			return errColumns
+		}
 		column = r.file.useHeader(field, "field")
 		r.columns[field] = column
 		r.watchers[field] = r.file.watcher(field)
@@ -100,7 +90,7 @@ func (r *jsonRows) readField(field string) error {
 	case watch == nil || kind == '{' || kind == '[':
 		return r.Skip()
 	}
-	text, err := r.Text()
+	text, err := r.Trimmed(r.Text)
 	watch(text, r.line)
 	return err
 }
@@ -122,7 +112,7 @@ func (r *jsonRows) readCell(column string, watch func(string, int)) (err error) 
 			read = r.Text // an attribute may be a boolean
 		}
 		var text string
-		text, err = read()
+		text, err = r.Trimmed(read)
 		r.set(column, text)
 		if watch != nil {
 			watch(text, r.line)

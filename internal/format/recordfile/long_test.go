@@ -18,6 +18,46 @@ func longFile(header, row string) string {
 	return string(text)
 }
 
+func TestBounds(t *testing.T) {
+	const long = 2 * maxRow
+	commas := strings.Repeat(",", long)
+	var fields strings.Builder
+	for i := range maxColumns {
+		fmt.Fprintf(&fields, `{"client": "a", "f%d": 1}`+"\n", i)
+	}
+	for _, test := range []struct{ file, want string }{
+		{"client,tier\na,pro\nb" + commas, "line 3: the row is longer than 1 MiB"},
+		{"client,tier\na\"" + commas, "the row is longer than 1 MiB"},
+		{"title\nclient,tier\na,\"pro\n" + strings.Repeat("b,free\n", long/7), "line 3: the row is longer"},
+		{"client,tier" + commas, "line 1: a file may have 16384 columns"},
+		{"client," + strings.Repeat("x", long) + "\na,b\n", "the row is longer"},
+		{`{"client": "a"}` + "\n" + `{"client": "b", "x": "` + commas + `"}`, "line 2: the row is longer"},
+		{`[{"client": "a", "x": [` + strings.Repeat("1,", long) + "1]}]", "line 1: the row is longer"},
+		{`{"client": "a"}` + strings.Repeat(" ", long) + `{"client": "b"}`, "the row is longer"},
+		{fields.String(), "line 16384: a file may have 16384 columns"},
+	} {
+		if _, _, _, err := imported(nil, test.file, false); err == nil || !strings.Contains(err.Error(), test.want) {
+			t.Errorf("%.40q: got %.200v, want %s", test.file, err, test.want)
+		}
+	}
+
+	note := strings.Repeat("x", maxRow-100)
+	for _, file := range []string{
+		"client,note\na," + note + "\nb," + note + "\nc," + note,
+		fmt.Sprintf(`[{"client": "a", "x": %q}, {"client": "b", "x": %[1]q}, {"client": "c", "x": %[1]q}]`, note),
+	} {
+		if n := mustImport(t, nil, file).Len(); n != 3 {
+			t.Errorf("%.20q: got %d of 3 records", file, n)
+		}
+	}
+
+	full := rowSource{Reader: strings.NewReader("a\n"), rows: maxRows}
+	full.endRow()
+	if _, err := io.ReadAll(&full); !errors.Is(err, errRows) {
+		t.Errorf("a row too many gives %v", err)
+	}
+}
+
 func TestEndOfLongFile(t *testing.T) {
 	table := longFile("client,api_key,anchor,note\n", "ä%d,key%[1]d,3/4/2026,%s\r\n")
 	objects := longFile("", `{"client": "c%d",`+"\n"+`"api_key": "key%[1]d", "note": "%s"}`+"\n")

@@ -113,9 +113,6 @@ func (f *File) set(row *Change, column, text string) error {
 		}
 		row.Anchor = &anchor
 	case keyColumn, hashColumn:
-		if column == keyColumn && strings.ContainsAny(text, listMarks) {
-			f.listLines = append(f.listLines, row.Line)
-		}
 		return row.addKey(column, text)
 	default:
 		row.setAttr(strings.TrimPrefix(column, attrPrefix), text)
@@ -135,6 +132,9 @@ func (c *Change) addKey(column, text string) (err error) {
 	switch {
 	case text == "":
 		return nil
+	case column == keyColumn && strings.ContainsAny(withoutID(text), listMarks) && input.CheckAPIKey(text) == nil:
+		return errors.New("has a comma, a space or another mark of a list; give each key a row of its own, " +
+			"or such a key's SHA-256 as api_key_hash")
 	case column == keyColumn:
 		key, err = policy.HashKey([]byte(text))
 	default:
@@ -145,6 +145,11 @@ func (c *Change) addKey(column, text string) (err error) {
 	}
 	c.AddKeys = append(c.AddKeys, key)
 	return nil
+}
+
+// withoutID removes the start of a key such as 7|secret, as Laravel makes them.
+func withoutID(key string) string {
+	return strings.TrimPrefix(strings.TrimLeft(key, "0123456789"), "|")
 }
 
 // add keeps a row, unless it is invalid.

@@ -2,7 +2,6 @@ package recordfile
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -38,22 +37,23 @@ func TestExportHasNoFormulaAtAnySeparator(t *testing.T) {
 
 func TestSeveralKeysInACell(t *testing.T) {
 	for text, want := range map[string]string{
-		"client,api_key\na,\"K1,K2\"\n":                      "line 2",
-		"client,api_key\na,K1;K2\n":                          "line 2",
-		"client;api_key\na;K1, K2\n":                         "line 2",
-		"client,api_key\na,K1\nb,K2|x\n":                     "line 3",
-		"client,api_key\na,K1，K2\n":                          "line 2",
-		"client,api_key\na,{K1}\n":                           "line 2",
-		"client,api_key\na,K1 K2\nb,K1 x\nc,K2 x\n":          "line 2 and 2 more",
-		`{"client": "a", "api_key": "K1,K2"}`:                "line 1",
-		`{"client": "a", "api_key": ["K1", "K2"]}`:           "",
-		"client,api_key,tier\na, K1 ,\"x,y\"\na,K2+/=.:-,\n": "",
+		"client,api_key\na,\"K1,K2\"\n":       "line 2",
+		"client,api_key\na,K1;K2\n":           "line 2",
+		"client;api_key\na;K1, K2\n":          "line 2",
+		"client,api_key\na,K1\nb,K2|x\n":      "line 3",
+		"client,api_key\na,K1，K2\n":           "line 2",
+		"client,api_key\na,\"{K1,K2}\"\n":     "line 2",
+		"client,api_key\na,K1 K2\n":           "line 2",
+		"client,api_key\na,7|K1|8|K2\n":       "line 2",
+		`{"client": "a", "api_key": "K1,K2"}`: "line 1",
 	} {
-		_, _, notes, err := imported(nil, withKeys(text), false)
-		all := strings.Join(notes, "\n")
-		got := regexp.MustCompile(`line \d+( and \d+ more)?`).FindString(all)
-		if err != nil || got != want || want != "" && !strings.Contains(all, "one key") || strings.Contains(all, secret) {
-			t.Errorf("%q: got %q and %v, want a note about %q", text, notes, err, want)
+		_, _, _, err := imported(nil, withKeys(text), false)
+		if got := fmt.Sprint(err); !strings.HasPrefix(got, want+": api_key has a comma") || strings.Contains(got, secret) {
+			t.Errorf("%q: got %v, want a refusal of %s", text, err, want)
 		}
+	}
+	records := mustImport(t, nil, "client,api_key,tier\na, K1 ,\"x,y\"\na,K2+/=.:-,\na,7|K1,\n")
+	if a, _ := records.Get("a"); len(a.Keys) != 3 {
+		t.Errorf("got %d of 3 keys", len(a.Keys))
 	}
 }

@@ -87,6 +87,22 @@ func (r Reader) Word() (string, error) {
 	return r.Text()
 }
 
+// escapedSpace keeps Trimmed from trimming a string.
+const escapedSpace = `\u0020`
+
+// Trimmed reads a string without the white space around it. It leaves other values to other.
+func (r Reader) Trimmed(other func() (string, error)) (string, error) {
+	if r.PeekKind() != '"' {
+		return other()
+	}
+	quoted, err := r.ReadValue()
+	text, _ := jsontext.AppendUnquote(nil, quoted) // ReadValue has checked it
+	if !bytes.Contains(quoted, []byte(escapedSpace)) {
+		text = bytes.TrimSpace(text)
+	}
+	return string(text), syntaxError(err)
+}
+
 // Texts reads a text or a list of texts, each as Word does.
 func (r Reader) Texts(use func(text string) error) error {
 	one := func() error {

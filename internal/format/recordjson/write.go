@@ -1,9 +1,11 @@
 package recordjson
 
 import (
+	"bytes"
 	"encoding/hex"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
 
@@ -63,9 +65,14 @@ func appendHashes(b []byte, field string, keys []policy.KeyHash) []byte {
 	return append(b, `"]`...)
 }
 
-// appendField cannot fail, because the texts of valid records are UTF-8.
+// appendField cannot fail, because the texts of valid records are UTF-8. It escapes the spaces of a value
+// that Trimmed would change.
 func appendField(b []byte, name, value string) []byte {
 	b, _ = jsontext.AppendQuote(b, name)
+	start := len(b) + len(": ")
 	b, _ = jsontext.AppendQuote(append(b, ": "...), value)
+	if strings.TrimSpace(value) != value {
+		return append(b[:start], bytes.ReplaceAll(b[start:], []byte(" "), []byte(escapedSpace))...)
+	}
 	return b
 }
