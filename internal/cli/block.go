@@ -52,8 +52,8 @@ func (f *blockFlags) register(c *call, what string) {
 	c.boolFlag(&f.body.Shorten, "shorten", "use --for even if the earlier "+what+" would end later")
 	c.flags.StringVar(&f.from, "from", "", "a `file` with a list, or - for standard input")
 	c.flags.StringVar(&f.name, "name", "", "`name` of the list (default: the file's name without its extension)")
-	c.flags.Func("select", "a `part` of a JSON file: a key such as hooks, or a field such as service=S3,EC2; "+
-		"if repeated, an entry needs one value of each field", f.Selected.Add)
+	c.flags.Func("select", "a `part` of the file: a key such as hooks, or a field or column such as "+
+		"service=S3,EC2; if repeated, an entry needs one value of each field", f.Selected.Add)
 	c.encodingFlag(&f.encoding, "the list")
 	c.boolFlag(&f.AllowWide, "allow-wide", "accept a range or a list that looks too wide, as with 203.0.113.0/2")
 	c.boolFlag(&f.body.DryRun, "dry-run", "check the list and count its changes, but change nothing")

@@ -3,6 +3,7 @@ package listfile
 import (
 	"encoding/csv"
 	"fmt"
+	"maps"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -18,16 +19,20 @@ import (
 // block less than the file means.
 //
 //   - A number in a column named prefix, mask or cidr is the prefix length.
-//   - A number in a column named count, hits, reports, score or port, or in that of ipsum, is ignored.
-//   - Another number that fits as a prefix length is refused. If more lines have counts, it only gets a warning.
+//   - A number in a column named count, hits, reports, score or port, or in that of ipsum, is ignored. So is a
+//     column named reason, comment, note or description.
+//   - Another number that may be the size of a range is refused; see listNumbers.
 //   - An address after "-" or "to", or in a column named end, ends a range. Without a header, so does a higher
-//     address of the same /16 (IPv6: /64). The range counts as the CIDR ranges that cover it.
-//   - A mask is refused.
+//     address that mayEndRange accepts, and any higher one if the row continues a sorted list of such ranges.
+//   - A mask is refused, and so is any other address, unless it is a range around the first.
+
+const separators = "\t,;|" // of columns, besides spaces
 
 // listHeader is what a header says about the columns after the address.
 type listHeader struct {
 	separator  rune     // ' ' for any white space
 	names      []string // in lower case, with only their letters and digits
+	fields     []string // the names as written, also empty ones at the start
 	hasColumns bool     // a row names several columns, even if none is known
 }
 
@@ -35,30 +40,44 @@ var (
 	lengthName = regexp.MustCompile(`^(ip(v[46])?|net|network|subnet|cidr)?(mask|prefix|cidr)(len|length|bits|size)?$`)
 	startName  = regexp.MustCompile(`^(ip(v[46])?)?(range)?(start|starting|first|begin|from)(ip(v[46])?)?(addr|address)?$`)
 	endName    = regexp.MustCompile(`^(ip(v[46])?)?(range)?(end|ending|last|stop|to)(ip(v[46])?)?(addr|address)?$`)
-	countName  = regexp.MustCompile(`^(count|hits|reports|score|port|numberofblacklists)$`) // the last is ipsum's
-	notInName  = regexp.MustCompile(`[^a-z0-9]`)
+	// ignoredName matches the columns of counts and remarks. The last is ipsum's.
+	ignoredName = regexp.MustCompile(`^(count|hits|reports|score|port|` +
+		`(reason|comment|note|description)s?|numberofblacklists)$`)
+	// sizeName matches the columns whose numbers may be prefix lengths, or something else.
+	sizeName = regexp.MustCompile(`^((sub)?net(work)?)?(bits|len|length|size|slash)?$`)
 )
 
-func columnName(cell string) string { return notInName.ReplaceAllString(strings.ToLower(cell), "") }
+func columnName(cell string) string {
+	return strings.Map(func(c rune) rune {
+		if unicode.IsLetter(c) || unicode.IsDigit(c) {
+			return unicode.ToLower(c)
+		}
+		return -1
+	}, cell)
+}
 
-// read takes a line without an address as the header if it names a known column. Unless isRow, it is a comment.
-func (h *listHeader) read(line string, isRow bool) {
-	line = strings.TrimLeftFunc(strings.TrimLeft(line, "#/"), isListSeparator)
+// read takes a line without an address as the header if it has columns, or names a known one. Unless isRow, it is
+// a comment.
+func (h *listHeader) read(whole string, isRow bool) {
+	whole = strings.TrimLeft(whole, "#/ ")
+	line := strings.TrimLeftFunc(whole, isListSeparator)
 	if first, _ := firstCell(line); !isRow && !noAddress.MatchString(first) {
 		return
 	}
-	next := listHeader{separator: ' '}
-	if i := strings.IndexAny(line, "\t,;|"); i >= 0 {
-		next.separator = rune(line[i])
+	next := listHeader{separator: separatorOf(line)}
+	for _, cell := range split(whole, next.separator) {
+		next.fields = append(next.fields, strings.TrimSpace(cell))
 	}
 	known := false
-	for i, cell := range next.split(line) {
+	for i, cell := range split(line, next.separator) {
 		name := columnName(cell)
 		next.names = append(next.names, name)
-		known = known || i > 0 && (lengthName.MatchString(name) || endName.MatchString(name) || countName.MatchString(name))
+		for _, pattern := range []*regexp.Regexp{lengthName, endName, ignoredName, actionName} {
+			known = known || i > 0 && pattern.MatchString(name)
+		}
 	}
 	next.hasColumns = isRow && next.separator != ' ' && itemAt(next.names, 1) != ""
-	if known || next.hasColumns && next.hasRanges() {
+	if known || next.hasColumns {
 		*h = next
 	}
 	if isRow {
@@ -69,12 +88,42 @@ func (h *listHeader) read(line string, isRow bool) {
 // hasRanges is false for a header such as ip,last, whose second column may be a date.
 func (h *listHeader) hasRanges() bool { return startName.MatchString(h.names[0]) }
 
-func (h *listHeader) split(line string) []string {
-	if h.separator == ' ' {
+func separatorOf(line string) rune {
+	if i := strings.IndexAny(line, separators); i >= 0 {
+		return rune(line[i])
+	}
+	return ' '
+}
+
+// cells returns the name of the column with a row's address, and the cells after that.
+func (h *listHeader) cells(line string) (column string, after []label) {
+	line = withoutComment(line)
+	separator := h.separator
+	if h.names == nil || !strings.ContainsRune(line, separator) {
+		separator = separatorOf(line)
+	}
+	found := false
+	for i, cell := range split(line, separator) {
+		field := itemAt(h.fields, min(i, max(len(h.fields)-1, 0))) // the last may have spaces
+		switch cell = strings.TrimFunc(cell, isListSeparator); {
+		case found:
+			after = append(after, label{field: columnName(field), value: cell})
+		case cell != "":
+			found, column = true, field
+		}
+	}
+	return column, after
+}
+
+func split(line string, separator rune) []string {
+	switch {
+	case separator == ' ':
 		return strings.Fields(line)
+	case !strings.Contains(line, `"`): // saves a reader's buffer
+		return strings.Split(line, string(separator))
 	}
 	r := csv.NewReader(strings.NewReader(line))
-	r.Comma = h.separator
+	r.Comma = separator
 	r.LazyQuotes = true
 	cells, _ := r.Read() // it fails only for an empty line
 	return cells
@@ -84,7 +133,7 @@ func (h *listHeader) split(line string) []string {
 // before the end of a range, and without counts. It fails if the prefix length is damaged, or is missing
 // after an address that ends in 0.
 func (h *listHeader) rewrite(line string) (string, error) {
-	row := h.split(strings.TrimLeftFunc(line, isListSeparator))
+	row := split(strings.TrimLeftFunc(line, isListSeparator), h.separator)
 	var cells []string
 	for i := range max(len(row), len(h.names)) {
 		cell, name := itemAt(row, i), itemAt(h.names, i)
@@ -101,9 +150,9 @@ func (h *listHeader) rewrite(line string) (string, error) {
 			cells[0] += "/" + strconv.Itoa(length)
 		case isLength && (cell != "" || lastByte(first) == 0):
 			return "", fmt.Errorf("want a prefix length such as 24 in the column %s, got %.80q", name, cell)
-		case isNumber && countName.MatchString(name):
+		case ignoredName.MatchString(name), lengthName.MatchString(name) && strings.Contains(cells[0], "-"):
 		case isEnd && isNetwork, isEnd && h.hasRanges() && (cell != "" || lastByte(first) == 0):
-			return cells[0] + "-" + cell, nil
+			cells[0] += "-" + cell
 		default:
 			cells = append(cells, cell)
 		}
@@ -157,17 +206,18 @@ var (
 	shortEnd = regexp.MustCompile(`^\s+(?i:[-–—~]|\.\.+|to|through|thru)\s*\d+(\.\d+){0,2}\s*$`)
 )
 
-// continuesNetwork reports whether the text after a network has a mask, the end of a range or, at its
-// start, another address. bare says that the network is addr, without a prefix length.
+// continuesNetwork reports whether the text after a network has a mask, the end of a range or another
+// address. bare says that the network is addr, without a prefix length.
 func continuesNetwork(addr netip.Addr, bare bool, rest string) bool {
 	atStart := true
 	for _, word := range listWords(rest) {
 		start, _, _ := strings.Cut(word, "-")
 		other, isNetwork := address.ParseRange(start)
+		isAround := other.Contains(addr) && (other.Addr() != addr || other.IsSingleIP())
 		switch {
 		case atStart && bare && beginsAlike(addr, word):
 			return true
-		case isNetwork && atStart, isNetwork && bare && mayEndRange(addr, other.Addr()):
+		case isNetwork && (atStart || !isAround):
 			return true
 		case (atStart || bare) && maskWord.MatchString(word):
 			return true
@@ -183,73 +233,69 @@ func beginsAlike(addr netip.Addr, word string) bool {
 	return groups != "" && strings.HasPrefix(addr.String(), groups) && !dottedYear.MatchString(word)
 }
 
-// mayEndRange reports whether last is more likely the end of a range from first than an unrelated address.
+const roundSize = 64 // addresses; few ranges are smaller
+
+// mayEndRange reports whether last, which is not below first, is more likely the end of a range than an unrelated address.
 func mayEndRange(first, last netip.Addr) bool {
 	near, _ := first.Prefix(first.BitLen() / 2) // cannot fail
-	return first.Less(last) && (near.Contains(last) || lastByte(first) == 0 && lastByte(last) == 0xff)
+	isRound := lastByte(first)%roundSize == 0 && lastByte(last)%roundSize == roundSize-1
+	return near.Contains(last) || isRound
 }
 
 func lastByte(addr netip.Addr) byte { return addr.As16()[15] }
 
-// listNumbers decides from a whole file whether the numbers after its addresses are counts, as ipsum's
-// are, or may be the sizes of ranges. One line cannot tell: among many counts, some fit by chance.
-type listNumbers struct {
-	fitting     recordfile.Problems // the lines whose address begins a range of that size
-	fits        int                 // how many these are
-	counts      int                 // the lines with no number that looks like a prefix length
-	firstFit    string              // a warning about the first of fitting
-	firstUnsure string              // a warning about the first line that neither fits nor counts
+// listNumbers decides for each column of a file whether its numbers may be the sizes of ranges. One line cannot
+// tell: among many counts, some fit by chance. A number that fits and has no telling name is refused at once.
+type listNumbers map[string]*numberColumn
+
+type numberColumn struct {
+	doubts recordfile.Problems
+	counts int // the numbers without a doubt
 }
 
-// add judges the numbers among the words that follow an address.
-func (l *listNumbers) add(line int, addr netip.Addr, words []string) {
-	const shortestUsual, fewestAddresses = 16, 64
-	hasCount := false
-	for _, word := range words {
-		n, isNumber := wholeNumber(word)
+// add judges the numbers among the cells beside an address.
+func (l listNumbers) add(line int, addr netip.Addr, cells []label) error {
+	const shortestUsual = 16
+	for _, cell := range cells {
+		name := columnName(cell.field)
+		n, isNumber := wholeNumber(strings.Trim(cell.value, "/()[]"))
+		if !isNumber || n == addr.BitLen() || ignoredName.MatchString(name) {
+			continue
+		}
+		if l[name] == nil {
+			l[name] = &numberColumn{}
+		}
 		network, err := addr.Prefix(n)
-		switch {
-		case !isNumber || n == addr.BitLen():
-		case err == nil && network.Addr() == addr:
-			l.addFit(line, n, fmt.Errorf("%d after %s may be a prefix length; write %s, or %[2]s/%[4]d for one address",
-				n, addr, network, addr.BitLen()))
-			return
-		case addr.Is4() && n > 0 && n%fewestAddresses == 0 && lastByte(addr)%fewestAddresses == 0:
-			l.addFit(line, n, fmt.Errorf("%d after %s may be a number of addresses; write a CIDR range, "+
-				"or %[2]s/32 for one address", n, addr))
-			return
-		case err != nil || n < shortestUsual:
-			hasCount = true
-		case l.firstUnsure == "":
-			l.firstUnsure = numberWarning(line, n)
+		isLength := err == nil && network.Addr() == addr
+		isSize := addr.Is4() && n > 0 && n%roundSize == 0 && lastByte(addr)%roundSize == 0
+		isUsual := err == nil && n >= shortestUsual
+		switch fits, unnamed := isLength || isSize, sizeName.MatchString(name); {
+		case fits && unnamed:
+			return numberError(n, addr)
+		case fits, isUsual && unnamed:
+			l[name].doubts.Add(line, numberError(n, addr))
+		default:
+			l[name].counts++
 		}
 	}
-	if hasCount {
-		l.counts++
-	}
+	return nil
 }
 
-func (l *listNumbers) addFit(line, n int, err error) {
-	l.fitting.Add(line, err)
-	if l.fits++; l.fits == 1 {
-		l.firstFit = numberWarning(line, n)
+func numberError(n int, addr netip.Addr) error {
+	meaning := "a number of addresses; write a CIDR range"
+	if network, err := addr.Prefix(n); err == nil {
+		meaning = "a prefix length; write " + network.String()
 	}
+	return fmt.Errorf("%d after %s may be %s, or %[2]s/%[4]d for one address, or name the column prefix or count",
+		n, addr, meaning, addr.BitLen())
 }
 
-func numberWarning(line, n int) string {
-	return fmt.Sprintf("line %d: %d is not read as a prefix length, so only one address is listed; "+
-		"a header such as ip,prefix or ip,count says what the column is", line, n)
-}
-
-// verdict fails for the lines that fit, unless more lines have counts. It warns if a doubt remains.
-func (l *listNumbers) verdict() (warning string, _ error) {
-	switch {
-	case l.fits > 0 && l.fits >= l.counts:
-		return "", fmt.Errorf("%w\nOr name the column in a header, such as ip,prefix or ip,count", l.fitting.Err())
-	case l.fits > 0:
-		return l.firstFit, nil
-	case l.counts == 0:
-		return l.firstUnsure, nil
+// verdict fails for a column that has more doubts than counts.
+func (l listNumbers) verdict() error {
+	for _, name := range slices.Sorted(maps.Keys(l)) {
+		if column := l[name]; column.doubts.Len() > column.counts {
+			return column.doubts.Err()
+		}
 	}
-	return "", nil
+	return nil
 }

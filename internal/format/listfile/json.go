@@ -1,12 +1,15 @@
 package listfile
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
@@ -19,16 +22,21 @@ import (
 // jsonLabels belongs to an array or an object. The entries within it are selected by its values.
 type jsonLabels struct {
 	outer  *jsonLabels
-	name   string              // its key in the outer object, or ""
-	values map[string][]string // of an object within an array: its other strings and lists of strings, by field
-	pieces int                 // the fields with an address or a prefix length
-	ranges []netip.Prefix      // those of its fields that are whole CIDR ranges
+	name   string         // its key in the outer object, or ""
+	isItem bool           // it is an object within an array
+	values []label        // of an item: its other values, and its lists of strings
+	pieces int            // the fields with an address or a prefix length
+	ranges []netip.Prefix // those of its fields that are whole CIDR ranges
 }
 
 // get returns the values of a field in the nearest object that has it. For "", it returns all keys around l.
 func (l *jsonLabels) get(field string) (values []string) {
 	for ; l != nil && (field == "" || values == nil); l = l.outer {
-		values = append(values, l.values[field]...)
+		for _, v := range l.values {
+			if v.field == field {
+				values = append(values, v.value)
+			}
+		}
 		if field == "" && l.name != "" {
 			values = append(values, l.name)
 		}
@@ -55,6 +63,8 @@ type jsonString struct {
 	line   int
 	place  jsonPlace
 	labels *jsonLabels
+
+	isScalar bool
 }
 
 // jsonList is the state of reading a document.
@@ -72,34 +82,53 @@ type jsonList struct {
 // jsonStart matches the start of an object or an array, but not of a title or an IPv6 address in brackets.
 var jsonStart = regexp.MustCompile(`^\s*(\{|\[\s*["{\[\]])`)
 
-// isJSONDocument is false for Spamhaus' JSON lines.
-func isJSONDocument(text string) bool {
+// isJSONLines reports whether text begins as Spamhaus' does, with a line such as {"cidr":"192.0.2.0/24"}.
+func isJSONLines(text string) bool {
 	first, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
-	_, err := readSpamhausJSON(first)
-	return err != nil && jsonStart.MatchString(text)
+	var entry struct{ CIDR, Type string }
+	return json.Unmarshal([]byte(first), &entry) == nil && (entry.CIDR != "" || entry.Type == "metadata")
 }
 
 func (r *blocklistReader) readJSON(text string) error {
+	text = strings.TrimRightFunc(text, unicode.IsSpace)
 	j := jsonList{Reader: recordjson.NewReader([]byte(text)), text: text, line: 1, hasEntries: map[jsonPlace]bool{}}
-	err := j.readValue(jsonPlace{}, nil)
-	if err == nil && strings.TrimSpace(text[j.InputOffset():]) != "" {
+	var lines *jsonLabels // they count as one array
+	if isJSONLines(text) {
+		lines = &jsonLabels{}
+	}
+	err := j.readValue(jsonPlace{array: lines}, lines)
+	for err == nil && int(j.InputOffset()) < len(text) {
 		err = errors.New("other text follows the document")
+		if lines != nil {
+			err = j.readValue(jsonPlace{array: lines}, lines)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf(`line %d: want JSON like {"hooks": ["192.0.2.0/24"]}: %w`, j.currentLine(), err)
 	}
-	entries, err := r.selectEntries(j.entries())
+	entries := j.entries()
+	for i, e := range entries {
+		if r.senseOfKey(e.place.field) != 0 { // as in [{"allow": "192.0.2.7"}]
+			named := *e.labels
+			named.name = e.place.field
+			entries[i].labels = &named
+		}
+	}
+	entries, err = r.selectEntries(entries)
 	if err != nil {
 		return err
 	}
+	r.checkDocument(entries)
 	for _, e := range entries {
 		var err error
 		switch addr, bare := bareAddress(e.text); {
-		case !bare || e.labels.pieces < 2:
+		case !bare || e.place.field == "" && e.labels.pieces < 2:
 			err = r.addEntry(e.text, "")
+		case e.labels.pieces < 2:
+			err = cmp.Or(r.addEntry(e.text, ""), r.numbers.add(e.line, addr, e.labels.values))
 		case !e.labels.repeats(addr, e.text):
-			err = fmt.Errorf("%.80q may be half of a range; want the whole in one string, such as 192.0.2.0/24, "+
-				"which jq can make", e.text)
+			err = fmt.Errorf("%.80q stands beside another address or a size, and may be half of a range; "+
+				"want each entry alone and in one string, such as 192.0.2.0/24, which jq can make", e.text)
 		}
 		if err != nil {
 			r.problems.Add(e.line, err)
@@ -121,8 +150,8 @@ func (j *jsonList) entries() []jsonString {
 		if j.hasEntries[s.place] {
 			return false
 		}
-		if list := s.labels; s.place.field == "" && list.name != "" && list.outer.values != nil {
-			list.outer.values[list.name] = append(list.outer.values[list.name], s.text)
+		if list := s.labels; s.place.field == "" && list.name != "" && list.outer.isItem {
+			list.outer.values = append(list.outer.values, label{list.name, s.text, s.isScalar})
 		}
 		return true
 	})
@@ -142,21 +171,20 @@ func (j *jsonList) readValue(place jsonPlace, labels *jsonLabels) error {
 		}
 		return j.List(func() error { return j.readValue(jsonPlace{array: inner}, inner) })
 	case kind == '{':
-		inner := &jsonLabels{outer: labels, name: place.field}
-		if place.array != nil {
-			inner.values = map[string][]string{}
-		}
+		inner := &jsonLabels{outer: labels, name: place.field, isItem: place.array != nil}
 		return j.Object(func(field string) error {
 			if lengthName.MatchString(columnName(field)) {
 				inner.pieces++
 			}
 			return j.readValue(jsonPlace{place.array, field}, inner)
 		})
-	case kind != '"' || place.array == nil:
+	case kind == 'n' || place.array == nil:
 		return j.Skip()
 	}
-	text, err := j.Text()
-	j.addString(jsonString{strings.TrimSpace(text), j.currentLine(), place, labels})
+	token, err := j.ReadToken()
+	if err == nil {
+		j.addString(jsonString{strings.TrimSpace(token.String()), j.currentLine(), place, labels, token.Kind() != '"'})
+	}
 	return err
 }
 
@@ -167,14 +195,24 @@ func (j *jsonList) addString(s jsonString) {
 	if isEntry && s.place.field != "" && strings.Contains(first, "/") {
 		s.labels.ranges = append(s.labels.ranges, network)
 	}
-	if isEntry = isEntry || adminapi.MeansRange(s.text); isEntry {
+	isDamaged := adminapi.MeansRange(s.text) || s.place.field == "" && beginsWithAddress(s.text)
+	if isEntry = isEntry || isDamaged; isEntry {
 		j.hasEntries[s.place] = true
 	}
 	switch {
 	case s.place.field == "":
 	case !isEntry:
-		s.labels.values[s.place.field] = []string{s.text}
+		s.labels.values = append(s.labels.values, label{s.place.field, s.text, s.isScalar})
+	case startName.MatchString(columnName(s.place.field)):
+		s.labels.pieces += 2 // with an end of any kind
 	case !lengthName.MatchString(columnName(s.place.field)): // readValue has counted those
 		s.labels.pieces++
 	}
+}
+
+func beginsWithAddress(text string) bool {
+	cell, _ := firstCell(text[:min(len(text), maxLine)])
+	_, isNetwork := address.ParseRange(cell)
+	_, err := netip.ParseAddrPort(cell)
+	return isNetwork || err == nil
 }

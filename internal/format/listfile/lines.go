@@ -1,7 +1,7 @@
 package listfile
 
 import (
-	"encoding/json"
+	"cmp"
 	"fmt"
 	"net/netip"
 	"regexp"
@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/base/input"
 )
 
 // This file reads a list that has one entry in each line.
@@ -16,7 +17,7 @@ import (
 var (
 	lineComment = regexp.MustCompile(`(#|(^|\s);|^\s*//).*`)
 	// spacedCell matches a semicolon that starts no comment, because only a number or an address follows it.
-	spacedCell = regexp.MustCompile(`(\S)\s+;(\s*(/?[\d.]+|[[:xdigit:]]*:[[:xdigit:]:]+)\s*(;|$))`)
+	spacedCell = regexp.MustCompile(`(\S)\s+;(\s*(/?[\d.]+|[[:xdigit:]]*:[[:xdigit:]:]+)(/\d+)?\s*(;|$))`)
 	// noAddress matches the first word of a table's header, and of Tor's lines without an address.
 	noAddress = regexp.MustCompile(`^(?i:sep=|ExitNode|Published|LastStatus|(src|source|client|remote)?[_-]?` +
 		`(ip|ipv4|ipv6)?[_-]?(addr|address|cidr|net|network|prefix|range|subnet)?(s|es)?)$`)
@@ -32,28 +33,37 @@ func withoutComment(line string) string {
 	if !strings.ContainsAny(line, "#;") && !strings.Contains(line, "//") { // saves the time of the pattern
 		return line
 	}
-	return lineComment.ReplaceAllString(line, "")
+	return lineComment.ReplaceAllString(spacedCell.ReplaceAllString(line, "$1;$2"), "")
 }
 
 // firstCell splits a line without its comment into the first cell and the text after it.
 func firstCell(line string) (cell, rest string) {
-	if strings.Contains(line, ";") {
-		line = spacedCell.ReplaceAllString(line, "$1;$2")
-	}
 	line = strings.TrimLeftFunc(withoutComment(line), isListSeparator)
 	end := strings.IndexFunc(line+" ", isListSeparator)
 	return line[:end], line[end:]
 }
 
-const mostLines = 16 << 20 // even an empty line takes memory
+// The bounds of a list of lines.
+const (
+	maxLines    = 5_000_000
+	maxLine     = 64 << 10 // bytes
+	maxBadLines = 1000     // after which the rest is not read
+)
 
-func (r *blocklistReader) readLines(text string) {
-	if strings.Count(text, "\n") > mostLines {
-		r.problems.Add(mostLines, fmt.Errorf("a list may have %d lines; split the file", mostLines))
-		return
+func (r *blocklistReader) readLines(text string) error {
+	if strings.Count(text, "\n") > maxLines {
+		return fmt.Errorf("a list may have %d lines; split the file", maxLines)
 	}
 	lines := strings.Split(text, "\n")
-	firstEntry := slices.IndexFunc(lines, func(line string) bool {
+	if i := slices.IndexFunc(lines, func(line string) bool { return len(line) > maxLine }); i >= 0 {
+		return fmt.Errorf("line %d: a line may have %d KiB; want one address or range in each", i+1, maxLine>>10)
+	}
+	wanted := r.Selected
+	r.Selected, r.selected = input.Selection{}, input.Selection{}
+	for field, values := range wanted {
+		r.Selected[columnName(field)] = append(r.Selected[columnName(field)], values...)
+	}
+	firstEntry := slices.IndexFunc(lines[:min(len(lines), maxBadLines)], func(line string) bool {
 		return likeAddress.MatchString(withoutComment(line))
 	})
 	for i, line := range lines {
@@ -63,32 +73,65 @@ func (r *blocklistReader) readLines(text string) {
 		switch err := r.readLine(i+1, line); {
 		case err == nil:
 		case isTitle && len(r.warnings) < mostTitles:
-			if strings.ContainsAny(line, "\t,;|") { // a header whose first column has an unusual name
+			if strings.ContainsAny(line, separators) { // a header whose first column has an unusual name
 				r.header.read(line, true)
 			}
 			r.warnings = append(r.warnings, fmt.Sprintf("line %d is skipped as a title: %.80q", i+1, line))
+		case r.problems.Len() == maxBadLines:
+			return fmt.Errorf("the rest, from line %d on, was not read", i+1)
 		default:
 			r.problems.Add(i+1, err)
 		}
 	}
+	if lacked := parts(r.selected).lacks(r.Selected); lacked != "" {
+		return fmt.Errorf("no line has %s and matches every --select; FIELD=VALUE needs a header with that name", lacked)
+	}
+	return nil
+}
+
+// chooses reports whether --select wants a line with these cells. A value without a field may be in any cell.
+func (r *blocklistReader) chooses(cells []label) bool {
+	valuesOf := func(field string) (values []string) {
+		for _, cell := range cells {
+			if field == "" || cell.field == field {
+				values = append(values, cell.value)
+			}
+		}
+		return values
+	}
+	if !r.Selected.Matches(valuesOf) {
+		return false
+	}
+	for field := range r.Selected {
+		for _, value := range valuesOf(field) {
+			if r.Selected.Has(field, value) && !r.selected.Has(field, value) {
+				r.selected[field] = append(r.selected[field], value)
+			}
+		}
+	}
+	return true
 }
 
 func (r *blocklistReader) readLine(number int, line string) error {
-	if strings.HasPrefix(line, "{") {
-		cidr, err := readSpamhausJSON(line)
-		if cidr == "" {
-			return err
-		}
-		return r.addEntry(cidr, "")
-	}
-	if _, alone := address.ParseRange(line); alone && r.header.names == nil { // saves the time of the patterns
+	_, alone := address.ParseRange(line)
+	switch {
+	case line == "":
+		return nil
+	case alone && r.header.names == nil && len(r.Selected) == 0: // saves the time of the patterns
 		return r.addEntry(line, "")
 	}
 	cell, rest := firstCell(line)
-	switch {
-	case noAddress.MatchString(cell), !likeAddress.MatchString(line) && startName.MatchString(columnName(cell)):
+	namesStart := startName.MatchString(columnName(cell)) && !likeAddress.MatchString(line)
+	if namesStart || noAddress.MatchString(cell) {
 		r.header.read(line, cell != "")
 		return nil
+	}
+	column, cells := r.header.cells(line)
+	isEntry := strings.ContainsAny(cell, ".:") // and no title
+	if isEntry && !r.chooses(append(cells, label{value: column})) {
+		return nil
+	}
+	switch {
 	case cell == "ExitAddress" && rest != "":
 		cell, rest = firstCell(rest)
 	case r.header.names != nil:
@@ -102,25 +145,27 @@ func (r *blocklistReader) readLine(number int, line string) error {
 	if withPort, err := netip.ParseAddrPort(cell); err == nil { // as in lists of open proxies
 		cell = withPort.Addr().String()
 		if withPort.Addr().Is4() {
-			rest = fmt.Sprint(",", withPort.Port(), rest) // it may be a prefix length too
+			// It may be a prefix length too.
+			cells = append(cells, label{field: "aftercolon", value: fmt.Sprint(withPort.Port())})
 		}
 	}
-	if err := r.addEntry(cell, " in the first column"); err != nil || rest == "" {
+	err := cmp.Or(r.addEntry(cell, " in the first column"), r.checkKey(column), r.checkCells(cells))
+	if err != nil {
 		return err
 	}
 	addr, bare := bareAddress(cell)
-	if continuesNetwork(addr, bare, rest) {
+	if rest != "" && continuesNetwork(addr, bare, rest) {
 		return fmt.Errorf("want one address or CIDR range in a line, such as 192.0.2.0/24, or a start and an end "+
-			"with a dash or below the header start,end; got %.80q", line)
+			"with a dash or below the header start,end; give any other address a line of its own; got %.80q", line)
 	}
 	if bare {
-		r.numbers.add(number, addr, listWords(rest))
+		return r.numbers.add(number, addr, cells)
 	}
 	return nil
 }
 
 // joinRange moves the end of a range into the first cell. Two columns may also be a source and its target, so
-// they must look like a range, and have no header that says otherwise.
+// they must look like a range or follow one, and have no header that says otherwise.
 func (r *blocklistReader) joinRange(cell, rest string) (_, _ string) {
 	if rest == "" && !strings.ContainsAny(cell, "–—") {
 		return cell, rest
@@ -131,7 +176,10 @@ func (r *blocklistReader) joinRange(cell, rest string) (_, _ string) {
 	next, after := firstCell(rest)
 	first, ok1 := bareAddress(cell)
 	last, ok2 := bareAddress(next)
-	if ok1 && ok2 && !r.header.hasColumns && (first == last || mayEndRange(first, last)) {
+	isPair := ok1 && ok2 && first.Is4() == last.Is4() && !last.Less(first)
+	follows := r.lastEnd.IsValid() && r.lastEnd.Less(first)
+	if isPair && !r.header.hasColumns && (follows || mayEndRange(first, last)) {
+		r.lastEnd = last
 		return cell + "-" + next, after
 	}
 	return cell, rest
@@ -141,13 +189,4 @@ func (r *blocklistReader) joinRange(cell, rest string) (_, _ string) {
 func bareAddress(text string) (netip.Addr, bool) {
 	network, ok := address.ParseRange(strings.TrimSpace(text))
 	return network.Addr(), ok && !strings.Contains(text, "/")
-}
-
-// readSpamhausJSON returns the range in a line such as {"cidr":"192.0.2.0/24","sblid":"SBL1"}, or "" for metadata.
-func readSpamhausJSON(line string) (string, error) {
-	var entry struct{ CIDR, Type string }
-	if err := json.Unmarshal([]byte(line), &entry); err != nil || entry.CIDR == "" && entry.Type != "metadata" {
-		return "", fmt.Errorf(`want JSON like {"cidr": "192.0.2.0/24"}, got %.80q`, line)
-	}
-	return entry.CIDR, nil
 }

@@ -75,21 +75,20 @@ type blocklistReader struct {
 	warnings []string
 	header   listHeader
 	numbers  listNumbers
+
+	selected input.Selection // the values of --select that a chosen line has
+	lastEnd  netip.Addr      // of the latest range in two columns without a header
 }
 
 // readBlocklist returns the entries of a decoded file, sorted and without duplicates.
 func readBlocklist(text string, o Options) (entries, warnings []string, err error) {
-	r := blocklistReader{Options: o, networks: map[netip.Prefix]bool{}}
-	switch {
-	case isJSONDocument(text):
+	r := blocklistReader{Options: o, networks: map[netip.Prefix]bool{}, numbers: listNumbers{}}
+	if jsonStart.MatchString(text) {
 		err = r.readJSON(text)
-	case len(o.Selected) > 0:
-		err = errors.New("--select needs a JSON document with arrays of ranges, and this is none")
-	default:
-		r.readLines(text)
+	} else {
+		err = r.readLines(text)
 	}
-	warning, doubt := r.numbers.verdict()
-	switch err := errors.Join(err, r.problems.Err(), doubt); {
+	switch err := errors.Join(r.problems.Err(), err, r.numbers.verdict()); {
 	case err != nil:
 		return nil, nil, err
 	case len(r.networks) == 0: // as after a failed download, which must not lift the block
@@ -97,8 +96,6 @@ func readBlocklist(text string, o Options) (entries, warnings []string, err erro
 	case r.tooLong():
 		return nil, nil, fmt.Errorf("it has more than the %d addresses and CIDR ranges that a list may have; "+
 			"split the file", adminapi.MaxBlockList)
-	case warning != "":
-		r.warnings = append(r.warnings, warning)
 	}
 	for _, network := range slices.SortedFunc(maps.Keys(r.networks), netip.Prefix.Compare) {
 		entry := address.FormatRange(network)

@@ -94,6 +94,10 @@ func TestBlocklistErrors(t *testing.T) {
 		"":                            "it has no address",
 		"# nothing\n":                 "it has no address",
 		tooLong.String():              "split the file",
+
+		"\n192.0.2.7" + strings.Repeat(",", maxLine): "line 2: a line may have 64 KiB",
+		strings.Repeat("\n", maxLines+1):             "a list may have 5000000 lines",
+		strings.Repeat("x\n", 2*maxBadLines):         "from line 1001 on, was not read",
 	} {
 		if got, _ := load(text); !strings.Contains(got, want) {
 			t.Errorf("%.40q: got %.200s, want %s", text, got, want)

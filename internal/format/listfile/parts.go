@@ -17,7 +17,7 @@ type parts input.Selection
 
 // selectEntries fails unless each selected value has an entry, so that a typo does not shorten the list.
 func (r *blocklistReader) selectEntries(entries []jsonString) ([]jsonString, error) {
-	all := partsOf(entries)
+	all := partsOf(entries, r.Selected)
 	if r.Exempt && len(r.Selected) == 0 && !r.AllowWide && all.divide(entries) {
 		return nil, fmt.Errorf("anyone may be able to rent some of a provider's addresses, so choose a part, "+
 			"or all with --allow-wide:%s", all.describe())
@@ -26,7 +26,7 @@ func (r *blocklistReader) selectEntries(entries []jsonString) ([]jsonString, err
 	if lacked := all.lacks(r.Selected); lacked != "" && len(entries) > 0 {
 		return nil, fmt.Errorf("it has no part %s; it has:%s", lacked, all.describe())
 	}
-	if lacked := partsOf(chosen).lacks(r.Selected); lacked != "" && len(entries) > 0 {
+	if lacked := partsOf(chosen, r.Selected).lacks(r.Selected); lacked != "" && len(entries) > 0 {
 		return nil, fmt.Errorf("no address of %s matches the other --select; it has:%s", lacked, all.describe())
 	}
 	return chosen, checkNested(chosen, r.Selected)
@@ -47,15 +47,18 @@ func checkNested(chosen []jsonString, wanted input.Selection) error {
 	return nil
 }
 
-func partsOf(entries []jsonString) parts {
+// partsOf leaves out numbers and booleans, unless their field is selected.
+func partsOf(entries []jsonString, selected input.Selection) parts {
 	all := parts{}
 	seen := map[*jsonLabels]bool{}
 	for _, e := range entries {
 		for l := e.labels; l != nil && !seen[l]; l = l.outer {
 			seen[l] = true
 			all.add("", l.name)
-			for field, values := range l.values {
-				all.add(field, values...)
+			for _, v := range l.values {
+				if !v.isScalar || selected[v.field] != nil {
+					all.add(v.field, v.value)
+				}
 			}
 		}
 	}
@@ -66,11 +69,9 @@ func partsOf(entries []jsonString) parts {
 	return all
 }
 
-func (p parts) add(field string, values ...string) {
-	for _, value := range values {
-		if value != "" {
-			p[field] = append(p[field], value)
-		}
+func (p parts) add(field, value string) {
+	if value != "" {
+		p[field] = append(p[field], value)
 	}
 }
 

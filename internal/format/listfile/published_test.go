@@ -57,7 +57,7 @@ func TestSelectedParts(t *testing.T) {
 		{text: githubRanges, parts: "hooks,wbe", refusal: "no part wbe; it has:\n  --select actions, hooks, importer"},
 		{text: awsRanges, parts: "S3", refusal: "--select service=AMAZON, EC2, S3"},
 		{text: awsRanges, parts: "service=S3 region=us-east-1", refusal: "matches the other --select"},
-		{text: "192.0.2.7", parts: "hooks", refusal: "--select needs a JSON document"},
+		{text: "192.0.2.7", parts: "hooks", refusal: "no line has hooks"},
 		{text: "192.0.0.0/2", refusal: "line 1: 192.0.0.0/2 is a large part"},
 	} {
 		o := Options{Exempt: true, Selected: input.Selection{}}
