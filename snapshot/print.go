@@ -20,7 +20,8 @@ import (
 // each unreadable part, and continues after it as Open would. Print returns write errors, and read
 // errors after which nothing is readable.
 //
-// If r is not a seekable file, Print reads it into memory. It takes r for a journal if its Name says so.
+// If r is not a seekable file, Print reads it into memory, and fails after 128 MiB. It takes r for a journal if
+// its Name says so.
 func Print(w io.Writer, r io.Reader) error {
 	file, err := fileOf(r)
 	if err != nil {
@@ -30,6 +31,8 @@ func Print(w io.Writer, r io.Reader) error {
 	err = p.all(file)
 	return errors.Join(err, p.out.Flush())
 }
+
+const maxStream = 128 << 20 // bytes
 
 // fileOf gives random access to the rest of r.
 func fileOf(r io.Reader) (*damagedFile, error) {
@@ -46,7 +49,10 @@ func fileOf(r io.Reader) (*damagedFile, error) {
 			return f, nil
 		}
 	}
-	data, err := io.ReadAll(r)
+	data, err := io.ReadAll(io.LimitReader(r, maxStream+1))
+	if len(data) > maxStream {
+		return nil, fmt.Errorf("a stream may have %d MiB; save it as a file", maxStream>>20)
+	}
 	f.input, f.size = bytes.NewReader(data), int64(len(data))
 	return f, err
 }

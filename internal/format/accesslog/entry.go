@@ -11,6 +11,8 @@ import (
 	"github.com/rlserver/rlserver/internal/request/urlpath"
 )
 
+const maxEntry = 128 << 10 // bytes; a file's reader holds thousands of entries
+
 // Entry is one request of a log. A text that the log lacks is empty.
 type Entry struct {
 	Place
@@ -170,6 +172,9 @@ func (p *parser) entry() (*Entry, error) {
 	if cmp.Or(v[roleClient:]...) != "" {
 		e.Named = &Named{Client: v[roleClient], APIKey: v[roleAPIKey], Tier: v[roleTier]}
 		e.Named.Attrs = append(e.Named.Attrs, v[roleAttrs:]...)
+	}
+	if e.size() > maxEntry {
+		return nil, fmt.Errorf("the request's values are longer than %d KiB", maxEntry>>10)
 	}
 	return e, nil
 }
