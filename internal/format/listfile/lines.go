@@ -149,6 +149,7 @@ func (r *blocklistReader) readLine(number int, line string) error {
 			cells = append(cells, label{field: "aftercolon", value: fmt.Sprint(withPort.Port())})
 		}
 	}
+	cell = address.Plain(cell)
 	err := cmp.Or(r.addEntry(cell, " in the first column"), r.checkKey(column), r.checkCells(cells))
 	if err != nil {
 		return err
