@@ -8,6 +8,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/internal/request/label"
 )
 
 // This file keeps API keys and other secrets out of errors and SLOWLOG.
@@ -18,7 +19,7 @@ const redactedArg = "(redacted)"
 // withoutAPIKeys returns a copy of args in which redactedArg replaces each argument that may hold an API
 // key or another secret. That is everything after an option such as APIKEY or a secret's name, because a
 // missing or split value shifts the rest, and an argument such as APIKEY=secret or the descriptor
-// authorization=secret. A visitor's query is left out.
+// authorization=secret. A visitor's query is left out, and so are the tokens in its path.
 func withoutAPIKeys(args [][]byte) [][]byte {
 	shown := slices.Clone(args)
 	afterWord := false
@@ -31,8 +32,9 @@ func withoutAPIKeys(args [][]byte) [][]byte {
 		case strings.Contains(word, "apikey"), hasSecretPair(word):
 			shown[i] = []byte(redactedArg)
 			afterWord = strings.HasSuffix(strings.TrimRight(word, ":= "), "apikey")
-		case i > 0 && (equalFold(args[i-1], "URI") || equalFold(args[i-1], "ENDPOINT")):
-			shown[i], _, _ = bytes.Cut(arg, []byte("?"))
+		case i > 0 && (equalFold(args[i-1], "URI") || equalFold(args[i-1], "ENDPOINT") || equalFold(args[i-1], "ALIAS")):
+			path, _, _ := bytes.Cut(arg, []byte("?"))
+			shown[i] = label.Replace([]byte("endpoint"), path, label.Stem)
 		}
 	}
 	return shown
@@ -42,13 +44,13 @@ func withoutAPIKeys(args [][]byte) [][]byte {
 // first argument is a key, which may have any name.
 func namesSecret(args [][]byte, i int) bool {
 	name := string(args[i])
-	return i > 1 && (input.SecrecyOf(name) != input.Public || equalFold(args[i-1], "ATTR") && input.IsSecret(name))
+	return i > 1 && (input.SecrecyOf(name) != input.Public || equalFold(args[i-1], "ATTR") && input.MayBeSecret(name))
 }
 
 // hasSecretPair reports whether a secret's name precedes an = in text, as in a descriptor or a URL's query.
 func hasSecretPair(text string) bool {
 	parts := strings.Split(text, "=")
-	return slices.ContainsFunc(parts[:len(parts)-1], input.IsSecret)
+	return slices.ContainsFunc(parts[:len(parts)-1], input.MayBeSecret)
 }
 
 // quote returns the argument at index i for an error, or only its position if it may be an API key.

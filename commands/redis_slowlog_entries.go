@@ -47,6 +47,9 @@ func (l *slowlog) record(c *Call, duration int64) {
 		e.args = []string{c.entry.fullName, redactedArg}
 	case c.entry.group.native():
 		e.args = shortened(withoutAPIKeys(c.Args))
+		if len(c.Args) > 1 && c.d.engine.Policies().Records().KeyIn(c.Args[1]) != nil {
+			e.args[1] = redactedArg
+		}
 	default:
 		e.args = shortened(c.Args)
 	}

@@ -4,7 +4,9 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/base/hashslot"
 	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/internal/request/label"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -27,7 +29,7 @@ type Ask struct {
 	Penalty int64
 
 	// The small fields share one word, because each check copies its Asks several times.
-	Slot    uint16 // hash slot of the bytes that Rule.Home returns
+	Slot    uint16 // see Rule.Slot
 	Strict  bool   // the bucket is never evicted while in use, and starts empty after a data loss
 	HasCost bool
 	Trial   bool
@@ -68,6 +70,15 @@ func (r *Rule) Home(buf []byte, req *Request) []byte {
 		buf = append(buf, r.perValue(text[:0], req, name)...)
 	}
 	return buf
+}
+
+// Slot returns the hash slot of the bucket that the rule charges for a request. It may use buf as Home does.
+func (r *Rule) Slot(buf []byte, req *Request) uint16 {
+	home := r.Home(buf, req)
+	if slot, found := label.SlotIn(home); found {
+		return slot
+	}
+	return hashslot.Of(home)
 }
 
 // CountsBy reports whether name is among the attributes that select the rule's bucket.
@@ -114,9 +125,10 @@ func (r *Rule) Bucket(dst []byte, req *Request) []byte {
 // KeyPrefix returns the bytes with which the keys of all the rule's buckets begin.
 func (r *Rule) KeyPrefix() string { return r.keyPrefix }
 
-// NamedKey returns the key of one of the rule's buckets with the policy's name in place of its BUCKET, for
-// statistics by policy.
-func (r *Rule) NamedKey(bucket []byte) []byte {
+// ShownKey returns the key of one of the rule's buckets with labels in place of its secrets, and with the
+// policy's name in place of its BUCKET, for statistics by policy.
+func (r *Rule) ShownKey(bucket []byte, slot uint16) []byte {
+	bucket = Labeled(bucket, slot)
 	if r.Policy.Bucket == "" {
 		return bucket
 	}
@@ -132,8 +144,8 @@ func (r *Rule) firstValue(bucket []byte) []byte {
 	return key.Bytes()
 }
 
-// policyOf returns the BucketName at the start of a bucket key, or nil if the key is malformed.
-func policyOf(bucket []byte) []byte {
+// BucketNameOf returns the BucketName at the start of a bucket key, or nil if the key is malformed.
+func BucketNameOf(bucket []byte) []byte {
 	r := wire.NewReader(bucket)
 	return r.Bytes()
 }

@@ -59,7 +59,7 @@ func (n *note) subjects() []string {
 	if n.client != "" {
 		return []string{n.client}
 	}
-	return slices.Compact([]string{string(policyOf([]byte(n.from))), string(policyOf([]byte(n.to)))})
+	return slices.Compact([]string{string(BucketNameOf([]byte(n.from))), string(BucketNameOf([]byte(n.to)))})
 }
 
 func (t *detourTable) copy() *detourTable {

@@ -32,7 +32,7 @@ func countedAs(v *View, name string) string {
 	r := v.Get(name)
 	for _, d := range v.Detours(r.Bucket(nil, request()), r.Limit, 0) {
 		if d.Counts {
-			all = append(all, fmt.Sprintf("%s %d", policyOf(d.From), d.Spec.Limit))
+			all = append(all, fmt.Sprintf("%s %d", BucketNameOf(d.From), d.Spec.Limit))
 		}
 	}
 	return strings.Join(all, ", ")

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/calendar"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/internal/request/apikey"
@@ -30,14 +31,14 @@ func (v *View) Identify(req *Request) bool {
 }
 
 // Recognize applies a record to req, and reports whether there is one. Call it before Resolve or Explain.
-// If a record has req.APIKey, or else one of its words, its name becomes the client. The client's record then
-// overwrites the tier and the attributes that it has. A key also sets req.KeyHash. The new values of req must
-// not be modified.
+// If a record has req.APIKey, or else one of its words, its name becomes the client. So it does if the client is
+// no record's name, but one of its keys. The client's record then overwrites the tier and the attributes that it has.
+// A key also sets req.KeyHash. The new values of req must not be modified.
 //
 // If the words are keys of two records, it changes nothing and returns an *Error. Refuse such a request,
 // because the application may use either key.
 func (v *View) Recognize(req *Request) (found bool, err error) {
-	if v.records.Len() == 0 {
+	if v.records.Len() == 0 && req.Secrets == nil {
 		return false, nil
 	}
 	var record packedRecord
@@ -49,11 +50,35 @@ func (v *View) Recognize(req *Request) (found bool, err error) {
 	if record == nil && !req.UnverifiedClient {
 		record = v.records.named(req.Client)
 	}
+	if record == nil && !req.clientIsAddress() {
+		if record, req.KeyHash, err = v.records.ofKeyAsClient(req.Client); err != nil {
+			return false, err
+		}
+	}
+	if record == nil && slices.Contains(req.Secrets, attrClient) {
+		record = v.followLabel(req)
+	}
 	if record == nil {
 		return false, nil
 	}
 	record.applyTo(req)
+	req.forgetSecretClient()
 	return true, nil
+}
+
+// clientIsAddress reports whether the client is the visitor's address, which saves Recognize a hash.
+func (q *Request) clientIsAddress() bool {
+	value, _ := q.attr(address.Attr)
+	return bytes.Equal(value, q.Client)
+}
+
+// ofKeyAsClient returns the record whose API key stands in place of a client's name, and the hash of that key.
+func (r *Records) ofKeyAsClient(client []byte) (found packedRecord, hash *KeyHash, err error) {
+	if r.Len() == 0 || r.named(client) != nil {
+		return nil, nil, nil
+	}
+	found, _, hash, err = r.inValue(client)
+	return found, hash, err
 }
 
 // KeyIn returns the part of a header's value by which View.Recognize finds a record, or nil.

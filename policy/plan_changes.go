@@ -17,7 +17,7 @@ type PlanChanges struct {
 
 // Has reports whether a bucket is among the changes.
 func (c *PlanChanges) Has(bucket []byte) bool {
-	return c.names[string(policyOf(bucket))] || len(c.clients) > 0 && c.clients[string(c.view.clientOf(bucket))]
+	return c.names[string(BucketNameOf(bucket))] || len(c.clients) > 0 && c.clients[string(c.view.clientOf(bucket))]
 }
 
 // PlanChangesSince compares v with an earlier view. It skips the records and grants whose memory both share, and reads the

@@ -37,7 +37,7 @@ func (v *View) Plans(bucket string, now int64) *Plans {
 
 // plansOfKey returns the policies of a bucket, including those that have expired.
 func (v *View) plansOfKey(bucket []byte) *Plans {
-	name := string(policyOf(bucket))
+	name := string(BucketNameOf(bucket))
 	cached, _ := v.plans.Load(name)
 	p, ok := cached.(*Plans)
 	if !ok {

@@ -185,6 +185,10 @@ type Request struct {
 	// KeyHash is the hash of the key that has selected the record, or nil. View.Recognize sets it, for PerAPIKey.
 	KeyHash *KeyHash
 
+	// Secrets names those of the client, the tier and the attributes whose values come from a header or a
+	// descriptor that is named like a secret; see MarkSecrets.
+	Secrets []string
+
 	// OwnCost says that the application has sent the request's cost, which then wins over a price even if it is 1.
 	OwnCost bool
 

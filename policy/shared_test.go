@@ -17,7 +17,7 @@ func TestSharedBucketKeys(t *testing.T) {
 		if !bytes.Equal(key, base.Bucket(nil, req)) || !bytes.Equal(override.Home(nil, req), base.Home(nil, req)) {
 			t.Errorf("%s: the key %q or its slot is not shared", per, key)
 		}
-		if name, _, _, complete := ParseBucket(override.NamedKey(key)); name != "override" || !complete {
+		if name, _, _, complete := ParseBucket(override.ShownKey(key, 0)); name != "override" || !complete {
 			t.Errorf("%s: the statistics name %q", per, name)
 		}
 		// The bucket stays strict while any policy charges it, even if another one takes its name.

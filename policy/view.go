@@ -108,7 +108,7 @@ func (v *View) Newer(bucket []byte, known uint64) *Rule {
 	if v.newest <= known {
 		return nil
 	}
-	r := v.Get(string(policyOf(bucket)))
+	r := v.Get(string(BucketNameOf(bucket)))
 	if r == nil || !r.HasBuckets() || r.Version <= known || cmp.Or(r.sameSince, r.Version) > known {
 		return nil
 	}
@@ -128,7 +128,7 @@ func (v *View) Strict(bucket []byte) bool {
 // RuleOf returns the current policy to which a bucket key belongs, or nil. For a shared bucket it returns
 // one of the policies, whose limit may differ from that of the others.
 func (v *View) RuleOf(bucket []byte) *Rule {
-	if r := v.sharer(string(policyOf(bucket)), ""); r != nil && bytes.HasPrefix(bucket, []byte(r.keyPrefix)) {
+	if r := v.sharer(string(BucketNameOf(bucket)), ""); r != nil && bytes.HasPrefix(bucket, []byte(r.keyPrefix)) {
 		return r
 	}
 	return nil

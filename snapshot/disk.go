@@ -120,6 +120,7 @@ type Disk struct {
 	emptyJournal string        // name of a failed journal without durable records; resume deletes it
 	compaction   *compaction   // nil if no snapshot is being written
 	compactSoon  bool          // write a new snapshot regardless of the journal size
+	purgeAt      int64         // from when a secret in the files may cause another snapshot
 	number       uint64        // number in the name of the newest file
 	index        *sectionIndex // file positions of the slots to load; nil once all are loaded
 
@@ -221,6 +222,9 @@ func (d *Disk) cancelCleanMark(found Found) error {
 	return errors.Join(err, d.c.FS.Sync())
 }
 
+// purgePause is the time between two snapshots that only remove secrets, for each byte of a snapshot.
+const purgePause = int64(10 * time.Microsecond)
+
 // Tick writes changed buckets to the journal when the sync interval has passed. If the journals
 // have outgrown the snapshot, it also writes the next 512 slots of a new snapshot. With SyncAlways
 // it writes only 64 slots, because replies wait meanwhile. Call Tick several times per second, or
@@ -231,6 +235,10 @@ func (d *Disk) Tick(now int64) {
 	}
 	passed := now - d.lastWrite
 	if passed >= d.c.Sync.interval() || passed < 0 {
+		// Ask first, so that the deletion of a secret is not written to the journal that stays.
+		if now >= d.purgeAt && d.c.Store.HasDroppedSecrets() {
+			d.compactSoon, d.purgeAt = true, now+d.snapshotBytes*purgePause
+		}
 		if err := d.writeChanges(now); err != nil {
 			d.stop(err, now)
 			return

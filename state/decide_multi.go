@@ -70,7 +70,7 @@ func (s *Store) decideMulti(holder *Held, how taking, asks []Ask, req limit.Requ
 		if share := asks[i].Share; share != nil {
 			p.share = s.shareHash(share)
 		}
-		isSame := func(other Ask) bool { return other.Slot == asks[i].Slot && string(other.Key) == string(p.key) }
+		isSame := func(other Ask) bool { return other.Slot == asks[i].Slot && string(other.Key) == string(asks[i].Key) }
 		if slices.ContainsFunc(asks[:i], isSame) {
 			return false, errSameBucket
 		}

@@ -72,6 +72,7 @@ func (s *Store) update(slot uint16, r *Record, now int64, inherits bool, modify 
 	if r.mostBytes() > s.memory.ceiling.Load() {
 		return ErrNoRoom
 	}
+	r = s.asStored(slot, r, now)
 	at := s.locateRecord(slot, r)
 	defer s.evictExcess(now, s.requesterOf(&at, &r.Spec))
 	at.slot.lockFor(nil)

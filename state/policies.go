@@ -42,8 +42,9 @@ func (by *caller) DecideAll(asks []Ask, req limit.Request, now int64, out []limi
 
 // setPolicyArgs fills q for a decision on a policy's bucket.
 func (s *Store) setPolicyArgs(q *decideArgs, ask *Ask, holder *Held, req *limit.Request, now int64) {
-	// This is locatePolicy without its search for a prefix, because a request names only buckets.
-	q.address = address{slot: &s.slots[ask.Slot%Slots], hash: ^s.hash(ask.Key), key: ask.Key, kind: bucketKind}
+	// This is locateBucket without its search for a prefix, because a request names only buckets.
+	key := s.storedKey(ask.Slot, ask.Key, now)
+	q.address = address{slot: &s.slots[ask.Slot%Slots], hash: ^s.hash(key), key: key, kind: bucketKind}
 	q.spec, q.strict, q.foreign = ask.Spec, ask.Strict, ask.Foreign
 	q.req, q.now, q.holder = *req, now, holder
 	if ask.HasCost {
@@ -69,17 +70,17 @@ func (s *Store) PeekCopy(ask *Ask, ofPolicy bool, req limit.Request, now int64) 
 
 // RefundPolicy is like Refund, for a policy bucket.
 func (by *caller) RefundPolicy(slot uint16, key []byte, n, now int64) (refunded, remaining int64, found bool, err error) {
-	return by.store.refund(by.holder, by.store.locatePolicy(slot, key), nil, n, now)
+	return by.store.refund(by.holder, by.store.locateBucket(slot, key, now), nil, n, now)
 }
 
 // ResetPolicy is like Reset, for a policy bucket. It also ends the bucket's penalty.
 func (by *caller) ResetPolicy(ask Ask, now int64) bool {
-	return by.store.reset(by.holder, by.store.locatePolicy(ask.Slot, ask.Key), &ask, now)
+	return by.store.reset(by.holder, by.store.locateBucket(ask.Slot, ask.Key, now), &ask, now)
 }
 
 // InspectPolicy is like Inspect, for a policy bucket.
 func (by *caller) InspectPolicy(slot uint16, key []byte, now int64) (Info, bool) {
-	return firstOf(by.store.inspect(by.holder, by.store.locatePolicy(slot, key), now))
+	return firstOf(by.store.inspect(by.holder, by.store.locateBucket(slot, key, now), now))
 }
 
 // Lose records that the slot may have lost data at the given time, in Unix nanoseconds. All its

@@ -252,6 +252,7 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 	if lost {
 		s.Lose(slot, now)
 	}
+	s.noteSecrets(slot, records)
 	return dropped, units
 }
 

@@ -65,7 +65,7 @@ func (s *Store) Take(id TakeID, asks []Ask, req limit.Request, now int64, out []
 // GiveBack undoes the charge that Take recorded under id for one bucket. It returns false if there
 // is no such record, or if limit.GiveBack cannot undo the charge.
 func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
-	at := s.locatePolicy(slot, key)
+	at := s.locateBucket(slot, key, now)
 	sl := at.slot
 	sl.lockFor(nil)
 	defer sl.mu.Unlock()

@@ -26,10 +26,10 @@ func (p *Pipeline) evaluateShadows(k *check, result *Result, now int64) {
 		version, local := e.cfg.Ownership.Serve(k.shadowBuckets[i].Slot)
 		switch {
 		case rule.Blocks():
-			e.countShadow(rule, shareOrKey(&k.shadowBuckets[i]), true, now)
+			e.countShadow(rule, &k.shadowBuckets[i], true, now)
 		case local:
 			if _, err := p.access.DecideAll(k.shadowBuckets[i:i+1], req, now, p.check.one[:]); err == nil && !req.End {
-				e.countShadow(rule, shareOrKey(&k.shadowBuckets[i]), isDenial(p.check.one[0]), now)
+				e.countShadow(rule, &k.shadowBuckets[i], isDenial(p.check.one[0]), now)
 			}
 		case e.cfg.Forwarding != nil:
 			bucket := remoteBucket{ref: &k.shadowBuckets[i], policyVersion: rule.Version, slotVersion: version}
@@ -38,7 +38,7 @@ func (p *Pipeline) evaluateShadows(k *check, result *Result, now int64) {
 			// policy (one that is counted but never enforced). That policy counts as allowing unless
 			// it has a cached denial too.
 			if denied || result.Source == SourceDenialCache || k.blocked() {
-				e.countShadow(rule, shareOrKey(&k.shadowBuckets[i]), denied, now)
+				e.countShadow(rule, &k.shadowBuckets[i], denied, now)
 			} else {
 				e.forwardShadow(rule, &k.shadowBuckets[i], version, req, now)
 			}
@@ -59,7 +59,7 @@ func (e *Engine) forwardShadow(rule *policy.Rule, bucket *policy.Ask, slotVersio
 	r.next = continueWith(func() {
 		e.shadowsInFlight.Add(-1)
 		if r.err == nil && !req.End {
-			e.countShadow(rule, shareOrKey(&r.buckets[0]), isDenial(r.decisions[0]), sent)
+			e.countShadow(rule, &r.buckets[0], isDenial(r.decisions[0]), sent)
 		}
 	})
 	r.encode()

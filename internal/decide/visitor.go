@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/request/httprate"
 	"github.com/rlserver/rlserver/internal/request/urlpath"
 	"github.com/rlserver/rlserver/policy"
@@ -58,6 +59,13 @@ func (r *Request) SetVisitor(v *Visitor, keep func(string) []byte) {
 // AddVisitorAttr adds an attribute whose value may have any length. For keep, see SetVisitor.
 func (r *Request) AddVisitorAttr(name, value string, keep func(string) []byte) {
 	r.About.Attrs = append(r.About.Attrs, policy.RequestAttr{Name: keep(name), Value: keep(r.bounded(value))})
+}
+
+// NoteSource says from which header or descriptor the client, the tier or an attribute comes.
+func (r *Request) NoteSource(name, source string) {
+	if input.MayBeSecret(source) {
+		r.About.Secrets = append(r.About.Secrets, name)
+	}
 }
 
 func (r *Request) bounded(value string) string {

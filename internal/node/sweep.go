@@ -57,12 +57,13 @@ func (n *Node) followSchedules() {
 	n.buckets.FollowSchedules(n.policies.View(), now)
 }
 
-// followPlans stores new plans and grants in the buckets of quotas. A new limit for millions of buckets takes seconds, so it
-// runs beside the sweeps.
+// followPlans stores new plans and grants in the buckets of quotas, and labels the secrets in buckets that have
+// arrived. That takes seconds for millions of buckets, so it runs beside the sweeps.
 func (n *Node) followPlans() {
 	if n.knowsPolicies() && n.engine.Loaded() == nil {
 		n.plansMu.Lock()
 		defer n.plansMu.Unlock()
+		n.buckets.LabelSecrets(n.now, n.engine.Serves)
 		n.buckets.FollowPlans(n.now, n.engine.Serves)
 	}
 }

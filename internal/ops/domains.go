@@ -55,7 +55,7 @@ func restartWarnings(old *envoyconfig.Set, domains []*envoyconfig.Domain) (warni
 	for _, d := range domains {
 		if before := old.Get(d.Name); before != nil && before.Policies != d.Policies && before.CountsSecrets && d.CountsSecrets {
 			warnings = append(warnings, fmt.Sprintf("domain %+.64q: its counts by API key or authorization start again, "+
-				"because only a domain with policies: true stores these values as hashes", d.Name))
+				"because a domain with policies: true counts the API key within a value", d.Name))
 		}
 	}
 	return warnings

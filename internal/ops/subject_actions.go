@@ -42,6 +42,9 @@ func (c *Core) Explain(ctx context.Context, caller Caller, question Question) (a
 }
 
 func (c *Core) explain(ctx context.Context, caller Caller, question Question, r *activity.Report) (*inquiry, error) {
+	if question.Subject.Policy != "" {
+		question = c.byLabel(ctx, caller, question, r)
+	}
 	q, err := c.newInquiry(caller, question)
 	if err := cmp.Or(caller.Check("rl.explain"), err); err != nil {
 		return nil, err
@@ -97,6 +100,11 @@ func (a *attempt) act(ctx context.Context, question Question, request *adminapi.
 		return nil, 0, err
 	}
 	view, stale := Wait(ctx, a.core.Policies.Latest)
+	if a.action == Block {
+		question = a.core.byLabel(ctx, a.caller, question, &activity.Report{})
+	} else if question.Subject.Policy != "" && question.Subject.Bucket == "" {
+		question = a.core.byLabel(ctx, a.caller, question, new(a.core.Report(ctx)))
+	}
 	q, err := a.core.newInquiry(a.caller, question)
 	if err != nil {
 		return nil, 0, err

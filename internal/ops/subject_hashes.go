@@ -12,6 +12,7 @@ import (
 	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/internal/request/apikey"
 	"github.com/rlserver/rlserver/internal/request/httprate"
+	"github.com/rlserver/rlserver/internal/request/label"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -31,7 +32,7 @@ func (q *inquiry) findAliases() (aliases []string) {
 			aliases = append(aliases, httprate.Hash(word))
 		}
 		if word != "" {
-			aliases = append(aliases, word, shownSecret(word))
+			aliases = append(aliases, word, envoyconfig.ShownValue("api_key", word), shownSecret("Bearer "+word))
 		}
 	}
 	record, _ := q.view.Records().Get(q.word)
@@ -45,6 +46,9 @@ func (q *inquiry) findAliases() (aliases []string) {
 
 // mayHave reports whether a field can have a value: only a secret one has a value that ShownValue has hashed.
 func (q *inquiry) mayHave(field, value string) bool {
+	if field == "client" && label.Is([]byte(value)) {
+		return true
+	}
 	return value == q.word || envoyconfig.IsSecret(field) || !strings.HasPrefix(value, apikey.HashPrefix)
 }
 
@@ -75,7 +79,7 @@ func (q *inquiry) guessesOfDomains(value string) (names []bucketname.Name) {
 }
 
 // unsearchable lists the policies and the rules of domains that may have a bucket of the subject which no guess
-// finds, because they count by a further value, or by an API key in clear. It returns "" if there are none.
+// finds, because they count by a further value, or their slot depends on an API key. It returns "" if there are none.
 func (q *inquiry) unsearchable() string {
 	var all []string
 	add := func(name string, fields []string) {

@@ -1,12 +1,12 @@
 package ops
 
 import (
-	"slices"
+	"cmp"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/input"
-	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/internal/request/label"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -36,6 +36,10 @@ func typedHolder(view *policy.View, s search) string {
 // as one. If no record has it, the subject has no client.
 func (q *inquiry) readKey(subject search, key string) (search, error) {
 	holder := holderOf(q.view, key)
+	if word := cmp.Or(key, subject.Client); holder == "" && namedLabel(q.view, word) != "" {
+		q.secret, subject.Client = word, namedLabel(q.view, word)
+		return subject, nil
+	}
 	if key == "" {
 		if holder = typedHolder(q.view, subject); holder == "" {
 			return subject, nil
@@ -52,15 +56,7 @@ func (q *inquiry) readKey(subject search, key string) (search, error) {
 }
 
 // shownSecret returns what stands for an API key in the names of buckets.
-func shownSecret(key string) string { return envoyconfig.ShownValue("api_key", key) }
-
-// noticeSecret treats the typed word as an API key if a bucket has turned out to count it as one.
-func (q *inquiry) noticeSecret() {
-	hash := shownSecret(q.word)
-	if q.secret == "" && slices.ContainsFunc(q.rows, func(r foundRow) bool { return strings.Contains(r.Name.Bucket, hash) }) {
-		q.secret = q.word
-	}
-}
+func shownSecret(key string) string { return string(label.OfClient([]byte(key))) }
 
 // withoutSecret returns the name of a client or a bucket, with a hash in place of the subject's API key.
 func (q *inquiry) withoutSecret(name string) string {

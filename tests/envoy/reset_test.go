@@ -36,7 +36,7 @@ func TestResetFindsTheBucketsOfAKey(t *testing.T) {
 	expectReset("Buckets reset: 1. envoy:checked, bucket api_key=sha256:", "acme")
 	expectCall("checked", http.StatusOK)
 
-	// This domain stores the key in clear, so only the key or a denial leads to its bucket.
+	// The slot of this bucket depends on the key itself, so only the key or a denial leads to its bucket.
 	expectCall("plain", http.StatusOK)
 	expectReset("envoy:plain (by api_key)", "acme")
 	expectReset("Buckets reset: 1. envoy:plain", "--api-key-file", servertest.WriteFile(t, "key", "canary-key\n"))

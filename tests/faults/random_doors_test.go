@@ -9,7 +9,7 @@ import (
 )
 
 // A door is a second limit of a busy account's request, which usually has another owner. The account has ample room,
-// and so is charged early. The ledger shows whether the units return if the door denies.
+// and so is charged early. The ledger shows whether the units return if the door denies. Its bucket has a label.
 
 const (
 	doorLimit   = 1000
@@ -19,7 +19,7 @@ const (
 // keepKnocking starts clients that charge the busy accounts together with doors, through every node and the gateway.
 func (r *randomRun) keepKnocking() {
 	all := r.processes()
-	all[0].Do(r.t, fmt.Sprint("RL.POLICY.SET door SCOPE door PER door COST weight WINDOW 10s ONERROR closed LIMIT ", doorLimit))
+	all[0].Do(r.t, fmt.Sprint("RL.POLICY.SET door SCOPE door PER door_token COST weight WINDOW 10s ONERROR closed LIMIT ", doorLimit))
 	harness.WaitPolicy(r.t, all, "door")
 	// The door has ample room, or room for only some of the nodes that ask at the same time, or none.
 	weights := []int{1, 1, doorLimit * 2 / 5, 1, doorLimit + 1}
@@ -47,7 +47,7 @@ func (r *randomRun) knock(n *harness.Node, units int, weight func() int) {
 	r.ask(n, busy, func(a *account) (string, *entry) {
 		command, e := chargeOf(a, units)
 		e.atDoor = true
-		return fmt.Sprintf("%s ATTR door %s-%d ATTR weight %d", command, a.name, time.Now().Unix()/doorChanges, weight()), e
+		return fmt.Sprintf("%s ATTR door_token %s-%d ATTR weight %d", command, a.name, time.Now().Unix()/doorChanges, weight()), e
 	})
 }
 

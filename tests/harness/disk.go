@@ -2,8 +2,10 @@ package harness
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -78,4 +80,25 @@ func MountTmpfs(t *testing.T, dir string, bytes int) {
 			t.Error(err)
 		}
 	})
+}
+
+// ReadAll returns the names and contents of the files in dir and below.
+func ReadAll(t *testing.T, dir string) string {
+	t.Helper()
+	var all strings.Builder
+	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return err
+		}
+		data, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) { // a running node has deleted it
+			return nil
+		}
+		all.WriteString(path + string(data))
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all.String()
 }

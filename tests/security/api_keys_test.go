@@ -3,9 +3,6 @@ package security_test
 import (
 	"crypto/sha256"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -105,7 +102,7 @@ func TestNothingShowsAPIKeys(t *testing.T) {
 		hash := sha256.Sum256([]byte("canary-key-0"))
 		for _, n := range nodes {
 			n.Kill(t)
-			surfaces[n.Name+" log"], surfaces[n.Name+" files"] = n.Log.String(), readAll(t, n.Dir)
+			surfaces[n.Name+" log"], surfaces[n.Name+" files"] = n.Log.String(), harness.ReadAll(t, n.Dir)
 			if !strings.Contains(surfaces[n.Name+" files"], string(hash[:])) || !strings.Contains(n.Log.String(), "DEBUG") {
 				t.Errorf("%s: the files lack the key's hash, or the log lacks debug lines", n.Name)
 			}
@@ -137,22 +134,4 @@ func protocolErrors(t *testing.T, addr string) (replies string) {
 		replies += reply
 	}
 	return replies
-}
-
-// readAll returns the names and contents of the files in dir and below.
-func readAll(t *testing.T, dir string) string {
-	t.Helper()
-	var all strings.Builder
-	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.Type().IsRegular() {
-			return err
-		}
-		data, err := os.ReadFile(path)
-		all.WriteString(path + string(data))
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return all.String()
 }

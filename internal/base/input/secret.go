@@ -10,7 +10,7 @@ type Secrecy uint8
 const (
 	Public  Secrecy = iota
 	Hidden          // errors and SLOWLOG leave the value out, and a record that has it gets a warning
-	Hashed          // Envoy's domains show, and with policies also count, the value's hash
+	Hashed          // an Envoy domain with policies counts the whole SHA-256 of the value
 	Refused         // no record may have it
 )
 
@@ -19,8 +19,8 @@ type secretName struct {
 	secrecy Secrecy
 }
 
-// secretNames is the only list of such names. A new one must be Hidden: Hashed would restart its counts,
-// and Refused would keep stored records from loading.
+// secretNames must stay as it is, because the history, stored keys and stored records depend on it. A new name
+// belongs in secretEndings.
 var secretNames = [...]secretName{
 	{"api_key", Refused},
 	{"api-key", Refused},
@@ -50,6 +50,32 @@ func IsSecret(name string) bool {
 	for i := range secretNames {
 		if strings.HasSuffix(name, WithoutSeparators(secretNames[i].name)) {
 			return true
+		}
+	}
+	return false
+}
+
+// secretEndings has, without separators, the endings of secretNames and those that only MayBeSecret knows.
+var secretEndings = [...]string{
+	"key", "authorization", "token", "cookie", "password", "secret",
+	"auth", "passwd", "jwt", "session", "sessionid", "credential", "credentials", "signature",
+}
+
+// MayBeSecret is IsSecret with more endings, such as those of X-Auth-Key and session_id. Nothing that nodes
+// compare depends on it, so its list can grow. It does not allocate.
+func MayBeSecret[T string | []byte](name T) bool {
+	var buf [16]byte // longer than any ending
+	start := len(buf)
+	for i := len(name) - 1; i >= 0 && start > 0; i-- {
+		if c := name[i]; c != '-' && c != '_' {
+			start--
+			buf[start] = c | 0x20 // lower case
+		}
+	}
+	end := string(buf[start:])
+	for _, ending := range &secretEndings {
+		if strings.HasSuffix(end, ending) {
+			return end != "generickey" // Envoy's name for a constant
 		}
 	}
 	return false

@@ -12,6 +12,7 @@ import (
 	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/entrance/access"
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
+	"github.com/rlserver/rlserver/internal/request/label"
 )
 
 // call is the state of one request. Its buffers are reused.
@@ -236,7 +237,7 @@ func (s *Server) logUnmatched(ctx context.Context, request *rls.RateLimitRequest
 	}
 	if knownDomain && len(entries) > 0 {
 		entry := entries[depth]
-		value := envoyconfig.ShownValue(entry.GetKey(), entry.GetValue())
+		value := string(label.Replace([]byte(entry.GetKey()), []byte(entry.GetValue()), label.Stem))
 		attrs = append(attrs, "entry", depth, "key", shorten(entry.GetKey()), "value", shorten(value))
 	}
 	s.cfg.Log.DebugContext(ctx, "an Envoy descriptor has no rule", append(attrs, "why", why)...)

@@ -42,8 +42,7 @@ func (p *Params) checkKeyHeader(header string) error {
 	if other == "" {
 		return nil
 	}
-	return invalidf("api_key and %s cannot both read the header %s, because the key would be stored and shown in clear",
-		other, header)
+	return invalidf("api_key and %s cannot both read the header %s, which holds a secret", other, header)
 }
 
 // apiKey returns the value of the header with the API key. Of two headers, the application may prefer either.

@@ -76,7 +76,12 @@ func (c *call) describeVisitor(e Envelope) error {
 		// Otherwise a visitor could get a customer's plan by sending the name without the key.
 		Unverified: len(p.keyHeaders) > 0 && p.client.header != "",
 	}, c.keep)
+	if client != "" {
+		c.req.NoteSource("client", p.client.header)
+	}
+	c.req.NoteSource("tier", p.tier.header)
 	for _, attr := range p.attrs {
+		c.req.NoteSource(attr.name, attr.header)
 		value, found, err := attr.value(e)
 		if err != nil {
 			return err

@@ -84,7 +84,7 @@ func TestForwardAuthKeys(t *testing.T) {
 }
 
 func TestKeyParameter(t *testing.T) {
-	const twice = " cannot both read the header X-Api-Key, because the key would be stored and shown in clear"
+	const twice = " cannot both read the header X-Api-Key, which holds a secret"
 	for query, want := range map[string]string{
 		"client=address&api_key=s3cret":                               "must be header:NAME",
 		"client=address&api_key=text:s3cret":                          "must be header:NAME",

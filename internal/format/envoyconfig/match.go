@@ -104,10 +104,8 @@ const maxBucket = 512
 // The key begins with a zero byte, which no policy's bucket key does. A key of over 512 bytes
 // (maxBucket) is replaced by two zero bytes and its SHA-256.
 func (d *Domain) AppendBucket(dst []byte, window int64, entries []Entry) []byte {
-	// Keys reach the disk, where a record's API key must not.
-	// The stored keys of other domains have the values as sent.
-	if d.Policies {
-		entries = WithoutSecrets(entries)
+	if d.Policies { // the hashes in a client's record then lead to its buckets
+		entries = withHashes(entries)
 	}
 	start := len(dst)
 	dst = wire.AppendBytes(append(dst, 0), d.Name)

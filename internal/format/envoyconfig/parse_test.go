@@ -124,7 +124,7 @@ func TestRefusals(t *testing.T) {
 		withKeys("{path: a, method: a}"):                                  `line 3: method in descriptor_keys cannot be "a", because that key has another meaning`,
 		withKeys("{api_key: client}"):                                     `line 3: api_key in descriptor_keys cannot be "client"`,
 		withKeys("{client: x-api-key}"):                                   `line 3: client in descriptor_keys cannot be "x-api-key", because its secret values would be shown`,
-		withKeys("{api_key: k}\ndescriptors: [{key: k}]"):                 `line 4: key "k" holds API keys, which would be stored in clear; write key: api_key`,
+		withKeys("{api_key: k}\ndescriptors: [{key: k}]"):                 `line 4: key "k" holds API keys, which rlserver renames; write key: api_key`,
 		withKeys("{path: a}\n---\n" + withKeys("{path: b}")):              "line 7: descriptor_keys differs from line 3, which sets it for the same domain",
 		withNode("key: k, policies: true"):                                "line 3: policies must stand beside domain",
 		withNode("key: api_key, value: k") + "- {key: api_key, value: k}": `line 4: key "api_key" with value "sha256:8254c329`,

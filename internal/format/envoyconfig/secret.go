@@ -8,9 +8,10 @@ import (
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/request/apikey"
 	"github.com/rlserver/rlserver/internal/request/httprate"
+	"github.com/rlserver/rlserver/internal/request/label"
 )
 
-// IsSecret reports whether the values of a key must be shown only as hashes.
+// IsSecret reports whether a domain with policies counts the values of a key by their whole hashes.
 func IsSecret(key string) bool { return input.SecrecyOf(key) >= input.Hashed }
 
 // ShownValue returns value, or its hash if key is secret. The hash leaves out a leading Bearer, so it is
@@ -22,8 +23,17 @@ func ShownValue(key, value string) string {
 	return apikey.HashPrefix + httprate.Hash(cmp.Or(httprate.APIKey(value), value))
 }
 
-// WithoutSecrets returns entries, or a copy in which hashes replace the secret values.
+// WithoutSecrets returns a copy of entries for names and logs, with the start of its hash in place of each secret.
 func WithoutSecrets(entries []Entry) []Entry {
+	shown := make([]Entry, len(entries))
+	for i, e := range entries {
+		shown[i] = Entry{Key: e.Key, Value: string(label.Replace([]byte(e.Key), []byte(e.Value), label.Stem))}
+	}
+	return shown
+}
+
+// withHashes returns entries, or a copy with the results of ShownValue.
+func withHashes(entries []Entry) []Entry {
 	if !slices.ContainsFunc(entries, func(e Entry) bool { return IsSecret(e.Key) }) {
 		return entries
 	}

@@ -48,7 +48,7 @@ func (p *parser) readNode(d *Domain, item *yaml.Node, path string, depth int) (k
 	case key == "":
 		p.failf(item.Line, "key is missing or empty; every descriptor needs one")
 	case d.HidesAPIKey(key):
-		p.failf(fields["key"].line, "key %s holds API keys, which would be stored in clear; write key: %s", quote(key), APIKey)
+		p.failf(fields["key"].line, "key %s holds API keys, which rlserver renames; write key: %s", quote(key), APIKey)
 	case n.shared && !strings.Contains(n.value, "*"):
 		p.failf(fields["share_threshold"].line, "share_threshold needs a value with *, got %s", quote(n.shown(key)))
 	case quota && d.ChargeAllowed:

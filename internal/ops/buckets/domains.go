@@ -13,6 +13,7 @@ import (
 	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/internal/request/apikey"
+	"github.com/rlserver/rlserver/internal/request/label"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -51,7 +52,7 @@ func keyOfName(domain *envoyconfig.Domain, name string) (entries []envoyconfig.E
 			`the bucket of a domain must be given as RL.TOP lists it, or as a descriptor such as "plan=free user=ada"`)
 	}
 	isHash := func(e envoyconfig.Entry) bool {
-		return envoyconfig.IsSecret(e.Key) && strings.HasPrefix(e.Value, apikey.HashPrefix)
+		return label.Covers([]byte(e.Key)) && strings.Contains(e.Value, apikey.HashPrefix)
 	}
 	if slices.ContainsFunc(entries, isHash) {
 		return nil, nil, decide.Errorf(decide.ErrInvalid, "a bucket with a hash needs the tag that RL.TOP lists after it, which begins with #")
@@ -120,7 +121,7 @@ func withTag(domain *envoyconfig.Domain, name string) string {
 	}
 	asGiven := *domain
 	asGiven.Policies = false // keeps AppendBucket from hashing the hashes
-	return input.FormatPairs(entries) + " " + tagOf(asGiven.AppendBucket(nil, rule.Spec.Window, entries))
+	return input.FormatPairs(envoyconfig.WithoutSecrets(entries)) + " " + tagOf(asGiven.AppendBucket(nil, rule.Spec.Window, entries))
 }
 
 // describeDescriptor returns the rule, if any, that counts the entries of a name that RuleBucket has

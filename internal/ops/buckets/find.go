@@ -58,7 +58,7 @@ func Listed(b *owner.Bucket) bucketname.Name {
 	case b.Rule.KeyPrefix() == "": // it only stands for a domain, or for another node's policy
 		return bucketname.Name{Policy: b.Rule.Name, Bucket: string(b.Name)}
 	}
-	name, _ := bucketname.OfKey(b.Rule.NamedKey(b.Ref.Key))
+	name, _ := bucketname.OfKey(b.Rule.ShownKey(b.Ref.Key, b.Ref.Slot))
 	return name
 }
 

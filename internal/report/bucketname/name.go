@@ -25,11 +25,15 @@ type Name struct {
 
 // Of returns the name of the bucket that rule charges for a request.
 func Of(rule *policy.Rule, about *policy.Request) Name {
-	name, _ := OfKey(rule.NamedKey(rule.Bucket(nil, about)))
+	name, _ := OfKey(keyOf(rule, about))
 	return name
 }
 
-// OfKey returns the name for a result of Rule.NamedKey, and its client if it has one. If the key was cut,
+func keyOf(rule *policy.Rule, about *policy.Request) []byte {
+	return rule.ShownKey(about.MarkSecrets(rule.Bucket(nil, about)), rule.Slot(nil, about))
+}
+
+// OfKey returns the name for a result of Rule.ShownKey, and its client if it has one. If the key was cut,
 // the name ends in "...".
 func OfKey(key []byte) (name Name, client string) {
 	policyName, per, values, complete := policy.ParseBucket(key)
@@ -67,7 +71,7 @@ func (n Name) Values(rule *policy.Rule) (values []input.Pair, ok bool) {
 		values, ok = input.ParsePairs(n.Bucket)
 	}
 	about := With(policy.Request{}, values)
-	cut := strings.HasSuffix(n.Bucket, cutMark) && len(rule.NamedKey(rule.Bucket(nil, about))) >= MaxListedKey
+	cut := strings.HasSuffix(n.Bucket, cutMark) && len(keyOf(rule, about)) >= MaxListedKey
 	return values, ok && !cut && len(values) == max(len(rule.Per), 1) && rule.Lacks(about) == ""
 }
 

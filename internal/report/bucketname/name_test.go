@@ -37,7 +37,7 @@ func FuzzNameFindsItsBucket(f *testing.F) {
 	f.Fuzz(func(t *testing.T, client, from string) {
 		about := With(policy.Request{Client: []byte(client), Tier: []byte("t")}, []input.Pair{{Key: "address", Value: from}})
 		for _, rule := range rules {
-			key := rule.NamedKey(rule.Bucket(nil, about))
+			key := rule.ShownKey(rule.Bucket(nil, about), 0)
 			name, _ := OfKey(key[:min(len(key), MaxListedKey)])
 			values, ok := name.Values(rule)
 			found := With(policy.Request{}, values)

@@ -74,13 +74,13 @@ func listedPart(key []byte) []byte { return key[:min(len(key), bucketname.MaxLis
 
 // Count adds a policy's decision for the bucket key. serial numbers the decisions of seat, which is nil
 // if the policy must use the shared table.
-func (t *Tables) Count(seat *Seat, rule *policy.Rule, key []byte, denied bool, serial uint64, now int64) {
+func (t *Tables) Count(seat *Seat, rule *policy.Rule, slot uint16, key []byte, denied bool, serial uint64, now int64) {
 	table := t.tableOf(seat, rule, now)
 	h := maphash.Bytes(t.seed, key)
 	if rule.Policy.Bucket != "" { // other policies have the same key
 		h ^= maphash.String(t.seed, rule.Name)
 	}
-	table.count(h, serial, denied, now, func() []byte { return listedPart(rule.NamedKey(key)) })
+	table.count(h, serial, denied, now, func() []byte { return listedPart(rule.ShownKey(key, slot)) })
 }
 
 // CountRule adds a hit of the bucket key of a domain's rule. name returns the bucket's name, and is rarely called.

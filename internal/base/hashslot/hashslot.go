@@ -1,13 +1,14 @@
-package state
+// Package hashslot computes the hash slots of Redis Cluster.
+package hashslot
 
 import "bytes"
 
 // Slots is the number of hash slots, as in Redis Cluster.
 const Slots = 16384
 
-// Slot returns the hash slot of key as Redis Cluster computes it, from the key's CRC-16. If the key
+// Of returns the hash slot of key as Redis Cluster computes it, from the key's CRC-16. If the key
 // has a hash tag, a non-empty text between the first '{' and the next '}', only the tag is hashed.
-func Slot(key []byte) uint16 {
+func Of(key []byte) uint16 {
 	if open := bytes.IndexByte(key, '{'); open >= 0 {
 		if n := bytes.IndexByte(key[open+1:], '}'); n > 0 {
 			key = key[open+1 : open+1+n]

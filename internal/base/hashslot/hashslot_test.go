@@ -1,4 +1,4 @@
-package state
+package hashslot
 
 import (
 	"testing"
@@ -23,8 +23,8 @@ func TestSlot(t *testing.T) {
 		"foo{bar":              crc16([]byte("foo{bar")) % Slots,
 		"foo}bar{":             crc16([]byte("foo}bar{")) % Slots,
 	} {
-		if got := Slot([]byte(key)); got != want {
-			t.Errorf("Slot(%q) = %d, want %d", key, got, want)
+		if got := Of([]byte(key)); got != want {
+			t.Errorf("Of(%q) = %d, want %d", key, got, want)
 		}
 	}
 }

@@ -1,0 +1,97 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/internal/report/bucketname"
+	"github.com/rlserver/rlserver/internal/request/label"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// This file leads from a typed secret to the buckets and blocks that have its label.
+
+// clientLabels returns the labels that a secret may have as a client. A header's scheme changes the slot in a label.
+func clientLabels(secret string) []string {
+	return []string{shownSecret(secret), shownSecret("Bearer " + secret)}
+}
+
+// namedLabel returns the label of a word if a record or a block has that as its name, and otherwise "".
+func namedLabel(view *policy.View, word string) string {
+	for _, name := range clientLabels(word) {
+		if _, hasRecord := view.Records().Get(name); name != word && (hasRecord || view.Get(clientBlock+name) != nil) {
+			return name
+		}
+	}
+	return ""
+}
+
+// hasHashOf reports whether text has a label or the hash of a word, or of the word as a segment of a path counts.
+func hasHashOf(text, word string) bool {
+	has := func(word string) bool { return strings.Contains(text, string(label.Stem([]byte(word)))) }
+	return has(word) || has(strings.ToLower(word))
+}
+
+// noticeSecret treats the typed word as a secret if a bucket has turned out to count it as one.
+func (q *inquiry) noticeSecret() {
+	hasHash := func(r foundRow) bool { return hasHashOf(r.Name.Bucket, q.word) }
+	if q.secret == "" && !hasHashOf(q.word, q.word) && slices.ContainsFunc(q.rows, hasHash) {
+		q.secret = q.word
+	}
+}
+
+// noticeMarks reports whether a bucket that the typed word has found is stored under the word's label, because a
+// proxy takes the word from a secret header. It then adds that to the subject's request.
+func (q *inquiry) noticeMarks(ctx context.Context) (noticed bool) {
+	var fields []string
+	var names []bucketname.Name
+	for _, row := range q.rows {
+		if row.rule == nil || !row.used() {
+			continue
+		}
+		values, _ := row.Name.Values(row.rule)
+		for _, value := range values {
+			name := bucketname.Of(row.rule, bucketname.With(policy.Request{Secrets: []string{value.Key}}, values))
+			if value.Value == q.word && name != row.Name {
+				fields, names = append(fields, value.Key), append(names, name)
+			}
+		}
+	}
+	states, _ := q.inspect(ctx, names) // a state with an error is not used
+	for i, state := range states {
+		if (&foundRow{State: state}).used() {
+			q.about.Secrets, noticed = append(q.about.Secrets, fields[i]), true
+		}
+	}
+	return noticed
+}
+
+// byLabel returns the question with a label in place of a typed secret, if buckets show that it is one. With a policy,
+// the subject becomes that policy's bucket, and otherwise the client.
+func (c *Core) byLabel(ctx context.Context, caller Caller, question Question, report *activity.Report) Question {
+	subject, word := &question.Subject, cmp.Or(question.APIKey, question.Subject.Client)
+	if word == "" || subject.Bucket != "" || isNetwork(word) || holderOf(c.View(), word) != "" {
+		return question
+	}
+	ofWord := question
+	ofWord.Subject.Policy = ""
+	q, err := c.newInquiry(caller, ofWord)
+	if err != nil || q.findNow(ctx, report) != nil {
+		return question // the caller meets the same error, or needs no owner
+	}
+	for _, row := range q.rows {
+		switch client := clientOf(q.view, row.Name); {
+		case !hasHashOf(row.Name.Bucket, word):
+		case subject.Policy == "" && label.Is([]byte(client)):
+			question.APIKey, subject.Client = "", client
+			return question
+		case subject.Policy == row.Name.Policy:
+			question.APIKey, subject.Client, subject.Bucket = "", "", row.Name.Bucket
+			return question
+		}
+	}
+	return question
+}

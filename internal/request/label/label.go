@@ -1,0 +1,121 @@
+// Package label has the one rule by which a secret stays out of the name of a bucket. A label stands in its place,
+// such as sha256:9f86d081884c-04d2: the start of the secret's SHA-256, and the bucket's hash slot. So a label leads to
+// the same bucket as the secret does, and a bucket that gets a label stays on its node.
+package label
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"regexp"
+	"strconv"
+
+	"github.com/rlserver/rlserver/internal/base/hashslot"
+	"github.com/rlserver/rlserver/internal/base/input"
+	"github.com/rlserver/rlserver/internal/request/apikey"
+)
+
+// shortestToken is the length in bytes from which a part of a path or a query may be a token.
+const shortestToken = 16
+
+// The lengths of a stem, of a label, and of a whole hash, each with apikey.HashPrefix.
+const (
+	stemSize  = len(apikey.HashPrefix) + 12
+	labelSize = stemSize + len("-3fff")
+	hashSize  = len(apikey.HashPrefix) + 2*sha256.Size
+)
+
+var (
+	longSegment = regexp.MustCompile(`[^/?&=;\s]{` + strconv.Itoa(shortestToken) + `,}`)
+	// words matches the segments that a programmer writes, such as reset-password and pubsub.v1.ListTopics.
+	words = regexp.MustCompile(`^[A-Z]?[a-z]{2,15}(([-_.][A-Za-z]|[A-Z])[a-z]{1,14}|[-_.]v\d)*$`)
+)
+
+// Replace returns the value of a name in PER or of a descriptor, with the result of by in place of each secret:
+//
+//   - the whole value, if the name is that of a secret
+//   - a long value of path.N or query.NAME
+//   - each long segment of an endpoint or a path, unless it consists of words
+func Replace(name, value []byte, by func(secret []byte) []byte) []byte {
+	isLong := len(value) >= shortestToken
+	switch {
+	case len(value) == 0:
+	case input.MayBeSecret(name), isLong && isTargetPart(name):
+		return by(value)
+	case isLong && isPath(name):
+		return longSegment.ReplaceAllFunc(value, func(segment []byte) []byte {
+			if words.Match(segment) {
+				return segment
+			}
+			return by(segment)
+		})
+	}
+	return value
+}
+
+// Covers reports whether Replace may change a value of name.
+func Covers(name []byte) bool { return input.MayBeSecret(name) || isTargetPart(name) || isPath(name) }
+
+func isTargetPart(name []byte) bool {
+	return bytes.HasPrefix(name, []byte("path.")) || bytes.HasPrefix(name, []byte("query."))
+}
+
+func isPath(name []byte) bool {
+	switch string(name) {
+	case "endpoint", "path", "uri", "url":
+		return true
+	}
+	return false
+}
+
+// Of returns the label of a secret in a bucket of a slot. A label or a whole hash stays as it is.
+func Of(secret []byte, slot uint16) []byte {
+	if isHashed(secret) {
+		return secret
+	}
+	return hex.AppendEncode(append(Stem(secret), '-'), []byte{byte(slot >> 8), byte(slot)})
+}
+
+// OfClient returns the label of a secret that is a client. It is the same in all of the client's buckets.
+func OfClient(secret []byte) []byte { return Of(secret, hashslot.Of(secret)) }
+
+// Stem returns the start that a secret's labels and its whole hash have in common, given any of the three. Like the
+// hash of an API key in a record, it leaves out a leading Bearer.
+func Stem(secret []byte) []byte {
+	stem := make([]byte, 0, labelSize)
+	if isHashed(secret) {
+		return append(stem, secret[:stemSize]...)
+	}
+	sum := sha256.Sum256(apikey.WithoutBearer(secret))
+	return hex.AppendEncode(append(stem, apikey.HashPrefix...), sum[:(stemSize-len(apikey.HashPrefix))/2])
+}
+
+func isHashed(value []byte) bool {
+	digits, found := bytes.CutPrefix(value, []byte(apikey.HashPrefix))
+	return found && (Is(value) || len(value) == hashSize && isHex(digits))
+}
+
+// Is reports whether value is a label.
+func Is(value []byte) bool {
+	_, found := SlotIn(value)
+	return found && len(value) == labelSize
+}
+
+// SlotIn returns the slot of the first label in text.
+func SlotIn(text []byte) (slot uint16, found bool) {
+	for len(text) >= labelSize {
+		at := bytes.Index(text, []byte(apikey.HashPrefix))
+		if at < 0 || len(text)-at < labelSize {
+			break
+		}
+		label := text[at : at+labelSize]
+		n, err := strconv.ParseUint(string(label[stemSize+1:]), 16, 16)
+		if err == nil && n < hashslot.Slots && label[stemSize] == '-' && isHex(label[len(apikey.HashPrefix):stemSize]) {
+			return uint16(n), true
+		}
+		text = text[at+1:]
+	}
+	return 0, false
+}
+
+func isHex(text []byte) bool { return len(bytes.Trim(text, "0123456789abcdef")) == 0 }

@@ -1,0 +1,136 @@
+package policy
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/internal/request/label"
+)
+
+// This file puts labels in place of the secrets in the key of a bucket. A request carries its keys with the secrets
+// to their owner, which stores only the labels. So the owner can find what an earlier release has stored.
+
+// secretMark begins a value in a key that is a secret although its name does not say so.
+const secretMark = "\x00secret\x00"
+
+// Labeled returns the key of a bucket of a policy or an Envoy domain with labels in place of its secrets. These are
+// the marked values, and what label.Replace finds. Without a secret, it returns key itself.
+func Labeled(key []byte, slot uint16) []byte {
+	return replaceValues(key, func(name, value []byte) []byte {
+		secret, marked := bytes.CutPrefix(value, []byte(secretMark))
+		switch isClient := string(name) == attrClient; {
+		case marked && isClient:
+			return label.OfClient(secret)
+		case marked:
+			return label.Of(secret, slot)
+		case isClient: // the usual case, which needs no look at the name
+			return value
+		}
+		return label.Replace(name, value, func(secret []byte) []byte { return label.Of(secret, slot) })
+	})
+}
+
+// Marked returns key with a mark on the values of the given names.
+func Marked(key []byte, names []string) []byte {
+	return replaceValues(key, func(name, value []byte) []byte {
+		if len(value) == 0 || !slices.Contains(names, string(name)) || bytes.HasPrefix(value, []byte(secretMark)) {
+			return value
+		}
+		return append([]byte(secretMark), value...)
+	})
+}
+
+// Unmarked is the reverse of Marked.
+func Unmarked(key []byte) []byte {
+	return replaceValues(key, func(_, value []byte) []byte { return bytes.TrimPrefix(value, []byte(secretMark)) })
+}
+
+// MarkedNames returns the names in a stored key whose labels stand for marked values.
+func MarkedNames(key []byte) (names []string) {
+	replaceValues(key, func(name, value []byte) []byte {
+		if label.Is(value) && !label.Covers(name) {
+			names = append(names, string(name))
+		}
+		return value
+	})
+	return names
+}
+
+// MarkSecrets returns a key of the request's bucket or share, with marks on the values that q.Secrets names.
+func (q *Request) MarkSecrets(key []byte) []byte {
+	names := q.Secrets
+	if _, hasUser := q.attr("user"); !hasUser && slices.Contains(names, attrClient) {
+		names = append(slices.Clip(names), "user") // the client stands in for it
+	}
+	return Marked(key, names)
+}
+
+// MarkRecordKey returns key with a mark on its client if that is the API key of a record.
+func (v *View) MarkRecordKey(key []byte) []byte {
+	if record, _, _ := v.records.ofKeyAsClient(perValueOf(key, attrClient)); record == nil {
+		return key
+	}
+	return Marked(key, []string{attrClient})
+}
+
+// followLabel lets a record or a policy name a secret client by its label, which is all that an operator sees of it.
+// It returns the record, if there is one.
+func (v *View) followLabel(req *Request) packedRecord {
+	byLabel := *req
+	byLabel.Client = label.OfClient(req.Client)
+	if record := v.records.named(byLabel.Client); record != nil {
+		return record
+	}
+	namesLabel := func(r *Rule) bool { return r != nil && slices.Contains(r.ClientValues(), string(byLabel.Client)) }
+	for _, pick := range v.Resolve(&byLabel, nil) {
+		if namesLabel(pick.Rule) || namesLabel(pick.Shadow) || namesLabel(pick.Exempt) {
+			req.Client = byLabel.Client
+		}
+	}
+	return nil
+}
+
+// forgetSecretClient says that the client is the name of a record.
+func (q *Request) forgetSecretClient() {
+	if i := slices.Index(q.Secrets, attrClient); i >= 0 {
+		q.Secrets = slices.Concat(q.Secrets[:i], q.Secrets[i+1:]) // copies of q keep theirs
+	}
+}
+
+// replaceValues returns a key with the results of by in place of its values, or key itself if none differs. The key
+// of a policy's bucket has all names before the values. That of a domain begins with 0, its name and its window, and
+// has each name before its value.
+func replaceValues(key []byte, by func(name, value []byte) []byte) []byte {
+	values := wire.NewReader(key)
+	names := &values
+	if len(values.Bytes()) > 0 {
+		count := values.Count()
+		names = new(values)
+		for range count {
+			values.Bytes()
+		}
+	} else if len(values.Bytes()) > 0 {
+		values.Varint()
+	} else {
+		return key // it is the hash of a long key
+	}
+	var replaced []byte
+	copied := 0
+	for values.Len() > 0 {
+		name := names.Bytes()
+		start := len(key) - values.Len()
+		value := values.Bytes()
+		if values.Err() != nil {
+			break
+		}
+		if other := by(name, value); !bytes.Equal(other, value) {
+			replaced = wire.AppendBytes(append(replaced, key[copied:start]...), other)
+			copied = len(key) - values.Len()
+		}
+	}
+	if replaced == nil {
+		return key
+	}
+	return append(replaced, key[copied:]...)
+}

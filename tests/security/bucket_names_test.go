@@ -1,0 +1,111 @@
+package security_test
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/tests/harness"
+)
+
+var labelPattern = regexp.MustCompile(`sha256:[0-9a-f]{12}\b(-[0-9a-f]{4})?`)
+
+// TestNoBucketHasASecret sends a marked secret in every way that selects a bucket, to three nodes. Each secret is
+// limited by itself and leads an operator to its bucket, but no output, log, backup or file has it.
+func TestNoBucketHasASecret(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		nodes := harness.BalancedNodes(t, harness.ProxyFlags("--log-level", "debug")...)
+		harness.SetSecretWays(t, nodes...)
+		web, surfaces := servertest.HTTPClient(t), map[string]string{}
+		expect := func(what, got, want string) string {
+			t.Helper()
+			surfaces["outputs"] += got
+			if !strings.Contains(strings.Join(strings.Fields(got), " "), want) {
+				t.Errorf("%s: got %s, want %q", what, got, want)
+			}
+			return got
+		}
+		run := func(want string, args ...string) string {
+			t.Helper()
+			got := harness.Run(t, append(args, "--url", "http://"+nodes[0].AdminAddr)...)
+			return expect(strings.Join(args, " "), got.Stdout+got.Stderr, want)
+		}
+		do := func(command, want string) { t.Helper(); expect(command, nodes[1].Do(t, command), want) }
+		passes := func(way harness.SecretWay, want int) {
+			t.Helper()
+			if got := way.Passes(t, web, nodes[2].Server); got != want {
+				t.Errorf("%s: %d requests passed, want %d", way.Name, got, want)
+			}
+		}
+		do("CONFIG SET slowlog-log-slower-than 0 slowlog-max-len 1000", "OK")
+
+		for _, way := range harness.SecretWays() {
+			other := way
+			other.Secret += "2"
+			way.Send(t, web, nodes[0].Server)
+			passes(way, harness.SecretLimit-1)
+			passes(other, harness.SecretLimit)
+			labels := labelPattern.FindAllString(run("sha256:", "top", "--policy", way.Name), -1)
+			if len(labels) < 2 || labels[0] == labels[1] {
+				t.Errorf("%s: top lists the labels %q", way.Name, labels)
+			}
+			if !strings.HasPrefix(way.Name, "envoy:") {
+				run("sha256:", "usage", way.Name)
+			}
+			run(way.Name, "explain", way.Secret)
+			run("Buckets reset: 1.", "reset", way.Secret, "--policy", way.Name)
+			servertest.Eventually(t, "no node repeats the denial", func() bool { return way.Send(t, web, nodes[2].Server) })
+			passes(way, harness.SecretLimit-1)
+		}
+
+		do("RL.USAGE canary-a TIER header", "used :10")
+		do("RL.USAGE app TIER token ATTR token canary-h", "used :10")
+		do("RL.CHECK app TIER segment URI /hooks/canary-f-7f3K9xQ2", "[:0 ")
+		do("RL.RESET app POLICY token ATTR token canary-h", ":1")
+		do("RL.CLIENT.SET acme TIER header APIKEY canary-acme", ":")
+		do("RL.CHECK canary-acme COST 4", "header")
+		do("RL.EXPLAIN canary-acme URI /hooks/canary-f-7f3K9xQ2?q=canary-e ATTR session_id canary-i", "record acme")
+		do("RL.USAGE acme", "used :4")
+
+		header := harness.SecretWays()[0]
+		label := labelPattern.FindString(run("sha256:", "explain", header.Secret))
+		run("Buckets reset: 1.", "reset", label, "--policy", header.Name)
+		for _, name := range []string{label, header.Secret} {
+			header.Send(t, web, nodes[0].Server)
+			run(label, "block", name)
+			servertest.Eventually(t, "the block applies", func() bool { return !header.Send(t, web, nodes[0].Server) })
+			run("Blocks removed: 1.", "unblock", name)
+			servertest.Eventually(t, "the block has ended", func() bool { return header.Send(t, web, nodes[0].Server) })
+		}
+		header.Secret = "canary-acme"
+		passes(header, harness.SecretLimit-4)
+
+		do("SLOWLOG GET -1", "RL.EXPLAIN (redacted) URI /hooks/sha256:")
+		do("RL.TOP DENIED POLICY *", "sha256:")
+		run("reset", "history")
+		backup := filepath.Join(t.TempDir(), "backup")
+		run("", "backup", backup)
+		data, err := os.ReadFile(backup)
+		if surfaces["backup"] = string(data); err != nil || !labelPattern.Match(data) {
+			t.Errorf("the backup has no label: %v", err)
+		}
+		for _, n := range nodes {
+			for _, path := range []string{"/", "/clients", "/policies", "/history", "/metrics", "/v1/status"} {
+				_, surfaces[n.Name+path] = servertest.HTTPGet(t, "http://"+n.AdminAddr+path, "", "")
+			}
+			n.Do(t, "RL.SAVE")
+		}
+		for _, n := range nodes {
+			n.Kill(t)
+			surfaces[n.Name+" log"], surfaces[n.Name+" files"] = n.Log.String(), harness.ReadAll(t, n.Dir)
+		}
+		for surface, text := range surfaces {
+			for _, at := range regexp.MustCompile(`canary-`).FindAllStringIndex(text, 3) {
+				t.Errorf("%s: a secret is shown: %q", surface, text[max(0, at[0]-100):min(at[1]+10, len(text))])
+			}
+		}
+	})
+}

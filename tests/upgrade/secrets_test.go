@@ -1,0 +1,57 @@
+package upgrade_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/rlserver/rlserver/tests/harness"
+)
+
+// testSecrets upgrades a cluster that has secrets in the names of its buckets. Their counts go on through every
+// node at every step, and in the end no file has a secret.
+func testSecrets(t *testing.T, from, to release) {
+	t.Helper()
+	c := newProcesses(t, from, 3)
+	c.start(c.nodes[0])
+	c.start(c.nodes[1:]...)
+	c.settle()
+	first := c.nodes[0]
+	harness.SetSecretWays(t, first.Node, c.nodes[1].Node, c.nodes[2].Node)
+	first.Do(t, "RL.CLIENT.SET acme APIKEY canary-acme")
+	first.Do(t, "RL.CHECK canary-acme TIER header")
+	first.Do(t, "RL.CHECK app TIER token ATTR token canary-idle COST 7") // no request names it again
+
+	used := 0
+	useAll := func(n *node) {
+		used++
+		for _, way := range harness.SecretWays() {
+			if !way.Send(t, n.web, n.Server) {
+				t.Errorf("%s: request %d was denied by %s", way.Name, used, n.Name)
+			}
+		}
+	}
+	useAll(first)
+	for _, n := range c.nodes {
+		c.restart(n, to.program)
+		useAll(first)
+		useAll(c.nodes[2])
+	}
+	for _, way := range harness.SecretWays() {
+		if passed := way.Passes(t, first.web, first.Server); passed != harness.SecretLimit-used {
+			t.Errorf("%s: %d passed after %d", way.Name, passed, used)
+		}
+	}
+	for _, n := range c.nodes {
+		c.eventually(func() error {
+			files := harness.ReadAll(t, n.Dir)
+			if i := strings.Index(files, "canary"); i >= 0 {
+				file := files[strings.LastIndex(files[:i], n.Dir):]
+				return fmt.Errorf("%.*q has %q", len(n.Dir)+len("/buckets/buckets-000001.snapshot"), file, files[i-30:i+len("canary-a")])
+			}
+			return nil
+		})
+	}
+	c.await(step{"RL.USAGE app TIER token ATTR token canary-idle", having("used=7")})
+	c.await(step{"RL.USAGE canary-a TIER header", having("used=10")})
+}
