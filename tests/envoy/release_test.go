@@ -87,7 +87,7 @@ func (o operator) denied(domain, start string) (name string) {
 	return name
 }
 
-func hashed(key string) string { return fmt.Sprintf("sha256:%x #", sha256.Sum256([]byte(key))) }
+func hashed(key string) string { return fmt.Sprintf("sha256:%.6x #", sha256.Sum256([]byte(key))) }
 
 // releaseCase is a descriptor in JSON, the start of its bucket's name in RL.TOP, and another way to name it, or "".
 type releaseCase struct{ domain, descriptor, listed, typed string }
