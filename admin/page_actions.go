@@ -127,12 +127,16 @@ func (s *Server) readAction(w http.ResponseWriter, r *http.Request) (*adminapi.B
 		body.Shorten = r.PostFormValue(adminapi.ShortenParameter) != ""
 		return &body, refuseDryRun(r)
 	}
-	text, err := s.readText(w, r, adminapi.MaxListBytes)
+	takesList, maxBytes := r.URL.Path == adminapi.BlockPath || r.URL.Path == adminapi.ExemptPath, int64(maxFormBody)
+	if takesList {
+		maxBytes = adminapi.MaxListBytes
+	}
+	text, err := s.readText(w, r, maxBytes)
 	if err != nil {
 		return nil, err
 	}
 	var valid bool
-	if r.URL.Path != adminapi.BlockPath && r.URL.Path != adminapi.ExemptPath {
+	if !takesList {
 		if err := refuseDryRun(r); err != nil {
 			return nil, err
 		}

@@ -41,7 +41,7 @@ func (s *Server) routes() *http.ServeMux {
 	mux.Handle(profilesPath, s.require(rights{role: RoleAdmin}, http.HandlerFunc(serveProfiles)))
 	methods := map[string][]string{}
 	for _, r := range s.apiRoutes(page) {
-		mux.Handle(r.method+" "+r.path, s.require(r.need, r.handle))
+		mux.Handle(r.method+" "+r.path, s.require(r.need, s.inTurn(r.handle)))
 		methods[r.path] = append(methods[r.path], strings.Replace(r.method, "GET", "GET, HEAD", 1))
 	}
 	for path, allowed := range methods {

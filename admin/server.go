@@ -97,6 +97,7 @@ type Server struct {
 	http    *http.Server
 	history samples
 	refused refusals
+	turn    chan struct{} // full while a request with a large body runs
 
 	warnings atomic.Pointer[cachedWarnings]
 
@@ -107,7 +108,7 @@ type Server struct {
 
 // New returns a Server. Call Serve to start it.
 func New(cfg Config) *Server {
-	s := &Server{cfg: cfg, ops: new(*cfg.Ops)}
+	s := &Server{cfg: cfg, ops: new(*cfg.Ops), turn: make(chan struct{}, 1)}
 	s.ops.Ready = cfg.Node.Ready
 	s.ops.ReadOnly = s.refuseOnGateway
 	s.ctx, s.stop = context.WithCancel(context.Background())

@@ -139,7 +139,8 @@ func (v *View) plansFor(r *Rule) (plans []*Rule) {
 	const enough = 16
 	meter := r.meter()
 	add := func(o *Rule) (more bool) {
-		mayBeAlike := o.isPlan() && o.Window == r.Window && o.Endpoint == r.Endpoint && slices.Equal(o.Attrs, r.Attrs)
+		sameSchedule := o != nil && o.Window == r.Window && o.Anchor == r.Anchor
+		mayBeAlike := sameSchedule && o.Scope == r.Scope && o.Endpoint == r.Endpoint && slices.Equal(o.Attrs, r.Attrs) && o.isPlan()
 		if mayBeAlike && o.Name != r.Name && o.meter() == meter {
 			plans = append(plans, o)
 		}

@@ -15,7 +15,7 @@ import (
 // Kubernetes manifest. Then the texts are the entries of its ConfigMaps, and its documents that are
 // no Kubernetes object. An entry without a domain is returned as unusable.
 func (f domainFile) unpack() (texts []domainFile) {
-	if !strings.Contains(f.text, "apiVersion") {
+	if !strings.Contains(f.text, "apiVersion") || yamldoc.CheckSize([]byte(f.text)) != nil {
 		return []domainFile{f}
 	}
 	docs, _ := yamldoc.ParseAll([]byte(f.text)) // a later step reports the error
@@ -88,6 +88,9 @@ var domainWords = regexp.MustCompile(`(?m)^(domain|descriptors) *:|"(domain|desc
 
 // isMeantAsDomain tells a domain, which may have mistakes, from the settings of other programs.
 func isMeantAsDomain(text []byte) bool {
+	if yamldoc.CheckSize(text) != nil {
+		return domainWords.Match(text)
+	}
 	docs, err := yamldoc.ParseAll(text)
 	if err != nil {
 		return domainWords.Match(text)

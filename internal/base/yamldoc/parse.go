@@ -28,6 +28,9 @@ func Parse(raw []byte) (*yaml.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := CheckSize(text); err != nil {
+		return nil, err
+	}
 	doc, err := newResolver().parse(text, 0)
 	return doc.Top, err
 }

@@ -29,6 +29,9 @@ func Parse(data []byte, bounds limit.Bounds) (domains []*Domain, warnings []stri
 	if data, err = yamldoc.Normalize(data); err != nil {
 		return nil, nil, err
 	}
+	if err := yamldoc.CheckSize(data); err != nil { // Compile must accept what is stored, so ParseAll does not check
+		return nil, nil, err
+	}
 	return parseAsWritten([]byte(respell(string(data))), bounds)
 }
 
