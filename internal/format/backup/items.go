@@ -112,6 +112,9 @@ func (c *Contents) addPolicy(item []byte) error {
 }
 
 func (c *Contents) addDomain(item []byte) error {
+	if len(item) > envoyconfig.MaxBytes {
+		return fmt.Errorf("a domain has %d bytes; at most %d are allowed", len(item), envoyconfig.MaxBytes)
+	}
 	d, err := envoyconfig.Compile(string(item))
 	c.Domains = append(c.Domains, d)
 	return err
