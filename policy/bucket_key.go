@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/base/hashslot"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/internal/request/label"
 	"github.com/rlserver/rlserver/limit"
@@ -73,13 +72,7 @@ func (r *Rule) Home(buf []byte, req *Request) []byte {
 }
 
 // Slot returns the hash slot of the bucket that the rule charges for a request. It may use buf as Home does.
-func (r *Rule) Slot(buf []byte, req *Request) uint16 {
-	home := r.Home(buf, req)
-	if slot, found := label.SlotIn(home); found {
-		return slot
-	}
-	return hashslot.Of(home)
-}
+func (r *Rule) Slot(buf []byte, req *Request) uint16 { return label.Slot(r.Home(buf, req)) }
 
 // CountsBy reports whether name is among the attributes that select the rule's bucket.
 func (r *Rule) CountsBy(name string) bool {

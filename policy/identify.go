@@ -51,9 +51,7 @@ func (v *View) Recognize(req *Request) (found bool, err error) {
 		record = v.records.named(req.Client)
 	}
 	if record == nil && !req.clientIsAddress() {
-		if record, req.KeyHash, err = v.records.ofKeyAsClient(req.Client); err != nil {
-			return false, err
-		}
+		record, req.KeyHash = v.records.ofKeyAsClient(req.Client)
 	}
 	if record == nil && slices.Contains(req.Secrets, attrClient) {
 		record = v.followLabel(req)
@@ -73,12 +71,12 @@ func (q *Request) clientIsAddress() bool {
 }
 
 // ofKeyAsClient returns the record whose API key stands in place of a client's name, and the hash of that key.
-func (r *Records) ofKeyAsClient(client []byte) (found packedRecord, hash *KeyHash, err error) {
+func (r *Records) ofKeyAsClient(client []byte) (packedRecord, *KeyHash) {
 	if r.Len() == 0 || r.named(client) != nil {
-		return nil, nil, nil
+		return nil, nil
 	}
-	found, _, hash, err = r.inValue(client)
-	return found, hash, err
+	found, _, hash, _ := r.inValue(client) // a client with the keys of two records is neither of them
+	return found, hash
 }
 
 // KeyIn returns the part of a header's value by which View.Recognize finds a record, or nil.

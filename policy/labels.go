@@ -68,7 +68,7 @@ func (q *Request) MarkSecrets(key []byte) []byte {
 
 // MarkRecordKey returns key with a mark on its client if that is the API key of a record.
 func (v *View) MarkRecordKey(key []byte) []byte {
-	if record, _, _ := v.records.ofKeyAsClient(perValueOf(key, attrClient)); record == nil {
+	if record, _ := v.records.ofKeyAsClient(perValueOf(key, attrClient)); record == nil {
 		return key
 	}
 	return Marked(key, []string{attrClient})

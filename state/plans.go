@@ -6,6 +6,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/yield"
+	"github.com/rlserver/rlserver/internal/request/label"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -35,7 +36,7 @@ func (s *Store) FollowPlans(clock func() int64, serves func(slot uint16) bool) {
 		changes := view.PlanChangesSince(before)
 		var homes slotSet
 		for _, home := range changes.Homes {
-			homes.add(Slot(home))
+			homes.add(label.Slot(home))
 		}
 		for slot := range uint16(Slots) {
 			if changes.Everywhere || homes.has(slot) {

@@ -1,16 +1,12 @@
 package envoy_test
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
 	"fmt"
-	"io/fs"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -229,7 +225,7 @@ func testReleaseMistakes(t *testing.T, o operator) {
 // domain with policies.
 func expectNoSecrets(t *testing.T, nodes []*harness.Node, shown *strings.Builder) {
 	t.Helper()
-	var files []byte
+	var files string
 	for _, n := range nodes {
 		if n.Name != "gateway" {
 			harness.Dial(t, n.Addr, nil).Expect(t, "RL.SAVE", "+OK") // n.Do waits only as long as a Raft write may take
@@ -239,17 +235,12 @@ func expectNoSecrets(t *testing.T, nodes []*harness.Node, shown *strings.Builder
 			_, body := servertest.HTTPGet(t, "http://"+n.AdminAddr+path, "", "")
 			shown.WriteString(body)
 		}
-		err := filepath.WalkDir(n.Dir, func(path string, _ fs.DirEntry, err error) error {
-			text, _ := os.ReadFile(path) // fails for a folder
-			files = append(files, text...)
-			return err
-		})
-		if err != nil {
-			t.Error(err)
+		if n.Name != "gateway" {
+			files += harness.ReadAll(t, n.Dir)
 		}
 	}
-	if bytes.Contains(files, []byte("canary-unstored")) || !bytes.Contains(files, []byte("canary-plain")) {
-		t.Error("the files must have the keys of the domain without policies, and no others")
+	if strings.Contains(files, "canary-unstored") || strings.Contains(files, "canary-plain") {
+		t.Error("the files have a key")
 	}
 	for line := range strings.Lines(shown.String()) {
 		if at := strings.Index(line, "canary"); at >= 0 {

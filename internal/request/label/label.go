@@ -97,12 +97,19 @@ func isHashed(value []byte) bool {
 
 // Is reports whether value is a label.
 func Is(value []byte) bool {
-	_, found := SlotIn(value)
+	_, found := slotIn(value)
 	return found && len(value) == labelSize
 }
 
-// SlotIn returns the slot of the first label in text.
-func SlotIn(text []byte) (slot uint16, found bool) {
+// Slot returns the slot of the values that select a bucket: that of their first label, or else their hash slot.
+func Slot(values []byte) uint16 {
+	if slot, found := slotIn(values); found {
+		return slot
+	}
+	return hashslot.Of(values)
+}
+
+func slotIn(text []byte) (slot uint16, found bool) {
 	for len(text) >= labelSize {
 		at := bytes.Index(text, []byte(apikey.HashPrefix))
 		if at < 0 || len(text)-at < labelSize {

@@ -44,8 +44,8 @@ func TestLabels(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", secret, got, want)
 		}
 	}
-	if slot, found := SlotIn([]byte("sha256:GET /a/" + label + "/b")); slot != 1234 || !found {
-		t.Errorf("the slot is %d, %v", slot, found)
+	if slot := Slot([]byte("sha256:GET /a/" + label + "/b")); slot != 1234 {
+		t.Errorf("the slot is %d", slot)
 	}
 	for _, secret := range []string{label + "x", "x" + label, hash + "0", strings.ToUpper(label), "sha256:9f86d081884c-4000"} {
 		if got := Of([]byte(secret), 1); string(got) == secret || !Is(got) {
