@@ -187,11 +187,14 @@ func operations() []operation {
 			`failed action=reset err="the key patterns of your user must be ~.*" audit=true`,
 		}},
 	}, {
-		// RL.RESET with POLICY * leaves the key of RL.ALLOW alone.
-		name:   "reset a client",
-		charge: []string{"RL.POLICY.SET r3" + month, "RL.CHECK e COST 7", "RL.ALLOW e 9 30d COST 2"},
-		resp:   "RL.RESET e POLICY *", http: "POST /v1/reset?client=e {}",
-		outcome: outcome{state: "EXISTS e => 1", log: []string{`made action=reset client=e buckets=1 named="r3 e \(7 used\)" audit=true`}},
+		// RL.RESET with POLICY * leaves the key of RL.ALLOW alone. No entrance resets the quota.
+		name: "reset a client",
+		charge: []string{
+			"RL.POLICY.SET r3 LIMIT 10 WINDOW 23h", "RL.POLICY.SET r4 SCOPE quota" + month,
+			"RL.CHECK e COST 7", "RL.ALLOW e 9 23h COST 2",
+		},
+		resp: "RL.RESET e POLICY *", http: "POST /v1/reset?client=e {}",
+		outcome: outcome{state: "EXISTS e => 1", log: []string{`made action=reset client=e buckets=1 named="r3 e \(7 used\)"`}},
 		promised: map[string]outcome{"http": {state: "EXISTS e => 0", log: []string{
 			`made action=reset client=e buckets=2 named="RL.ALLOW e \(2 used\), r3 e \(7 used\)" audit=true`,
 		}}},

@@ -197,9 +197,9 @@ paths:
       parameters: *apiKey
       summary: Refill the subject's buckets, and end their penalties.
       description: |
-        With policy, it reaches only that policy's bucket. With tier, endpoint or attrs, it reaches the buckets
-        that such a request uses, but a quota only if its policy names or counts by them. A bucket that others share
-        is refilled only if policy names it. An unknown or repeated parameter and an empty policy or bucket get 400.
+        With policy, it reaches only that policy's buckets. With tier, endpoint or attrs, it reaches the buckets
+        that such a request uses. A quota, or a bucket that others share, is refilled only if policy or key
+        names it. An unknown or repeated parameter and an empty policy or bucket get 400.
       requestBody:
         required: true
         content:
@@ -230,7 +230,7 @@ paths:
         default: {$ref: "#/components/responses/Error"}
     put:
       operationId: applyPolicies
-      summary: Replace all policies except temporary ones, as rlserver policies apply does.
+      summary: Replace all policies except temporary ones and those of /v1/block and /v1/exempt.
       parameters:
         - $ref: "#/components/parameters/DryRun"
         - $ref: "#/components/parameters/Keep"
@@ -1087,6 +1087,7 @@ components:
         shared: {type: boolean, description: "Others use the bucket too, so only a reset of query refills it."}
         quota: {type: boolean, description: Its window is a day or more.}
         resets: {type: boolean, description: "It is in use, and a reset of the subject refills it."}
+        grant_to: {type: string, description: "The client, if it has used up this quota and a grant can raise it."}
     Offer:
       type: object
       description: Whether an action would have an effect.

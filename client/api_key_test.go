@@ -61,8 +61,11 @@ func TestAPIKey(t *testing.T) {
 	if usage, _, err := c.Inspect(ctx, bucket); usage.Remaining != 1 {
 		t.Errorf("Inspect: %+v, %v", usage, err)
 	}
-	if reset, err := c.ResetClient(ctx, bucket.Request); reset != 1 {
-		t.Errorf("ResetClient: %d, %v", reset, err)
+	if reset, err := c.ResetClient(ctx, bucket.Request); reset != 0 || err != nil {
+		t.Errorf("ResetClient of a quota: %d, %v", reset, err)
+	}
+	if reset, err := c.Reset(ctx, bucket); !reset {
+		t.Errorf("Reset: %v, %v", reset, err)
 	}
 }
 

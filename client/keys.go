@@ -74,8 +74,8 @@ func (c *Client) Reset(ctx context.Context, bucket Bucket) (bool, error) {
 	return readBool(c.bucketCommand(ctx, "RL.RESET", bucket))
 }
 
-// ResetClient releases a client: it resets the client's own buckets in all policies, and ends their
-// penalties. It returns the number of buckets that it changed. The request needs only Client, unless
+// ResetClient releases a client: it resets the client's own buckets in all policies but quotas, and ends
+// their penalties. It returns the number of buckets that it changed. The request needs only Client, unless
 // a policy's Per has more attributes. ResetClient lifts no block, and requires administrator rights.
 func (c *Client) ResetClient(ctx context.Context, request Request) (int64, error) {
 	reply, err := c.bucketCommand(ctx, "RL.RESET", Bucket{Policy: "*", Request: request})

@@ -104,8 +104,10 @@ func TestDeniedWaitHoldsUpLaterOnes(t *testing.T) {
 		small := w.start(t.Context(), t, 1, 2)
 		w.expectUsed(t, 1, 600)
 		if end == nil {
-			_, err = w.ResetClient(t.Context(), client.Request{Client: "ada"})
-			expectError(t, "the reset", err, nil)
+			for _, name := range []string{"requests", "tokens"} {
+				_, err = w.Reset(t.Context(), client.Bucket{Policy: name, Request: client.Request{Client: "ada"}})
+				expectError(t, "the reset", err, nil)
+			}
 		} else {
 			cancel()
 		}

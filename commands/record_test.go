@@ -87,7 +87,7 @@ func TestRecordsAreNotRedirectedAndKeysNotForwarded(t *testing.T) {
 		return request
 	}
 	client := memcluster.KeyOn(1, "client")
-	pair.Nodes[0].MustSend("RL.POLICY.SET p LIMIT 5 WINDOW 1d ALGO fixed-window", "RL.CLIENT.SET "+client+" APIKEY canary")
+	pair.Nodes[0].MustSend("RL.POLICY.SET p LIMIT 5 WINDOW 12h ALGO fixed-window", "RL.CLIENT.SET "+client+" APIKEY canary")
 	pair.Expect(0, "RL.GRANT "+client+" 2 POLICY p", "[0 ")
 	pair.Expect(0, "RL.CLIENT.GET "+client, `["name" `)
 	for _, step := range []struct{ command, want string }{

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/display"
@@ -111,6 +112,7 @@ func printRows(w io.Writer, rows []adminapi.ExplainedRow) {
 // printRemedies prints for each row that denies the command that ends only this denial. It suggests none for a
 // quota that the subject's requests may not even use.
 func printRemedies(w io.Writer, rows []adminapi.ExplainedRow) {
+	const grantAdvice = "To add units to this quota: rlserver grant"
 	printed := map[string]bool{}
 	for i := range rows {
 		row := &rows[i]
@@ -124,6 +126,10 @@ func printRemedies(w io.Writer, rows []adminapi.ExplainedRow) {
 		case row.Shared:
 			fmt.Fprintln(w, "To refill the shared bucket: rlserver reset", argumentsFor(row.Query))
 		case row.WaitMS < 0, row.Quota && row.Other:
+		case strings.HasPrefix(row.GrantTo, "-"): // a visitor may call itself like a flag
+			fmt.Fprintln(w, grantAdvice, "--policy", shellQuote(row.Policy), "--", shellQuote(row.GrantTo), "UNITS")
+		case row.GrantTo != "":
+			fmt.Fprintln(w, grantAdvice, shellQuote(row.GrantTo), "UNITS --policy", shellQuote(row.Policy))
 		case row.Quota:
 			fmt.Fprintln(w, "To erase this quota's count: rlserver reset", argumentsFor(row.Query))
 		default:

@@ -60,10 +60,10 @@ func TestResetReachesOnlyWhatIsNamed(t *testing.T) {
 		{"--query client=WHO&policy=login", "rate month exports", "login, bucket WHO: 2 of 10 units"},
 		{"WHO --policy month", "rate login exports", "rlserver reset --policy rate --bucket WHO"},
 		{"WHO --endpoint /login", "month exports", "The counts of the policies month, exports stay"},
-		{"WHO --endpoint /export", "month login", "exports, bucket WHO: 1 of 10 units"},
+		{"WHO --endpoint /export", "month login exports", "Buckets reset: 1."},
 		{"WHO --tier pro", "month login exports", "Buckets reset: 1."},
 		{"WHO --attr region=eu", "month login exports", "Buckets reset: 1."},
-		{"WHO", "", "month, bucket WHO: 3 of 100 units were used."},
+		{"WHO", "month exports", "The counts of the policies month, exports stay"},
 
 		{"WHO --policy rat", all, `no policy or Envoy domain is named "rat"`},
 		{"WHO --policy closed", all, "has no buckets"},
@@ -92,10 +92,22 @@ func TestResetNamesTheTrueCounts(t *testing.T) {
 		"RL.CHECK c TIER free COST 2", "RL.CLIENT.SET c TIER pro", "RL.CHECK d TIER pro", "RL.ALLOW job 5 1d COST 2")
 	o.says("reset a --policy free", "30 of 10 units were used", "The policies free, pro share it.")
 	o.says("reset b --policy strict", "4 of 10 units were used, and it had a penalty.")
-	o.says("reset c", "Buckets reset: 2.", "pro, bucket c: 2 of 100", "old, bucket c: 2 of 10")
+	o.says("reset c --policy yearly", "pro, bucket c: 2 of 100")
+	o.says("reset c --policy old", "old, bucket c: 2 of 10")
 	o.says("reset d --policy yearly", "Buckets reset: 1.")
 	o.says("reset --bucket job --json", `"policy": "RL.ALLOW", "bucket": "job", "used": 2, "limit": 5`)
 	o.says("reset a --policy free", "Nothing was reset, because the bucket was not in use.")
+}
+
+func TestResetOfAWordInOnePolicy(t *testing.T) {
+	o := newOperator(t, monthPolicy, "keys SCOPE keys PER api_key LIMIT 9 WINDOW 100d",
+		"teams SCOPE teams PER team LIMIT 9 WINDOW 100d")
+	o.send("RL.CLIENT.SET acme APIKEY first-secret APIKEY second-secret",
+		"RL.CHECK x APIKEY first-secret ATTR team red", "RL.CHECK x APIKEY second-secret ATTR team red")
+	o.says("reset red", "Nothing was reset")
+	o.says("reset red --policy teams", "Buckets reset: 1. teams, bucket team=red: 2 of 9")
+	o.says("reset acme", "Nothing was reset")
+	o.says("reset acme --policy keys", "Buckets reset: 2.", "The counts of the policy month stay")
 }
 
 func TestRemediesEraseOnlyTheCause(t *testing.T) {
@@ -111,8 +123,8 @@ func TestRemediesEraseOnlyTheCause(t *testing.T) {
 }
 
 func TestResetFindsHashedBuckets(t *testing.T) {
-	o := newOperator(t, "api TIER api LIMIT 1 WINDOW 100d", "keys SCOPE keys PER x-api-key LIMIT 1 WINDOW 100d",
-		"teams SCOPE teams PER team LIMIT 1 WINDOW 100d", "pair SCOPE pair PER client,seat LIMIT 1 WINDOW 100d")
+	o := newOperator(t, "api TIER api LIMIT 1 WINDOW 23h", "keys SCOPE keys PER x-api-key LIMIT 1 WINDOW 23h",
+		"teams SCOPE teams PER team LIMIT 1 WINDOW 23h", "pair SCOPE pair PER client,seat LIMIT 1 WINDOW 100d")
 	long, longer := strings.Repeat("n", 300), strings.Repeat("n", 3000)
 	o.send("RL.CLIENT.SET acme APIKEY first-secret")
 	for who, request := range map[string]string{
@@ -205,7 +217,8 @@ func TestExplainWithoutARecord(t *testing.T) {
 		{"explain " + file("\n"), "must have one line"},
 		{"explain acme " + file(key), "want one WHO"},
 		{"block " + key, "the client acme"},
-		{"reset --json " + file(key), "month, bucket acme: 100 of 100", `"changed": 2`},
+		{"reset --json " + file(key), "the policy month and RL.ALLOW stay", `"changed": 0`},
+		{"reset --policy month " + file(key), "month, bucket acme: 100 of 100"},
 	} {
 		if out := o.says(test[0], test[1:]...); strings.Contains(out, key) {
 			t.Errorf("%s shows the key: %s", test[0], out)

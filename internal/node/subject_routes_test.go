@@ -145,7 +145,7 @@ func TestResetLeavesSharedBuckets(t *testing.T) {
 	n := startNode(t, Options{}, "--addr", anyPort, "--admin-addr", anyPort)
 	for _, words := range []string{"all PER -", "tiers PER tier", "regions PER region", "own PER client,region"} {
 		name, _, _ := strings.Cut(words, " ")
-		expectReply(t, n, "RL.POLICY.SET "+words+" SCOPE "+name+" LIMIT 1 WINDOW 100d", ":")
+		expectReply(t, n, "RL.POLICY.SET "+words+" SCOPE "+name+" LIMIT 1 WINDOW 23h", ":")
 	}
 	const request = "RL.CHECK ann TIER free ATTR region eu"
 	expectReply(t, n, request, allowed)

@@ -50,6 +50,7 @@ type inquiry struct {
 	secret    string   // the API key by which the subject was named, which nothing may show
 	typedKey  bool     // that key was given as a name
 	narrowing []string // see search.narrowing
+	only      string   // the policy or domain in which the subject means all buckets of word, if any
 
 	findsFull bool // rows also gets the guessed buckets that only look full
 
@@ -150,6 +151,8 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 	switch {
 	case subject.Policy == "":
 		return subject, errorf(Invalid, "a bucket needs its policy")
+	case domain != nil && subject.isWordIn() && !strings.Contains(subject.Client, "="):
+		return q.readWordIn(subject), nil
 	case domain != nil:
 		q.bucket.Bucket = cmp.Or(subject.Bucket, subject.Client)
 		q.name = subject.Policy // find replaces it; the descriptor may have a secret
@@ -171,6 +174,9 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 			return subject, err
 		}
 		q.view.Identify(about)
+		if rule.HasBuckets() && rule.Lacks(about) != "" && subject.isWordIn() {
+			return q.readWordIn(subject), nil
+		}
 		q.bucket = bucketname.Of(rule, about)
 		if rule.Lacks(about) != "" || q.bucket.Bucket == "" {
 			return subject, errorf(Invalid, "policy %q needs a bucket as RL.TOP lists it", subject.Policy)
@@ -208,6 +214,18 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 		}
 	}
 	return subject, nil
+}
+
+// isWordIn reports whether s has only a word and a policy.
+func (s search) isWordIn() bool {
+	return s.Client != "" && s == search{Client: s.Client, Policy: s.Policy}
+}
+
+// readWordIn is readBucket for a word that does not select one bucket, such as a team, or a client with API keys.
+func (q *inquiry) readWordIn(subject search) search {
+	q.only, q.bucket = q.bucket.Policy, bucketname.Name{}
+	q.readWord(subject.Client)
+	return search{Client: subject.Client}
 }
 
 // policyNamed returns the policy that the subject names, or nil. For the name of a shared bucket, it prefers

@@ -117,7 +117,7 @@ func (q *inquiry) result(action Action, n int64) []string {
 		all = append(all, fmt.Sprintf("The policy %s still blocks it (%s).", block.policyName(), rule))
 	}
 	if empty := filter(q.refillable(), (*foundRow).denies); len(empty) > 0 {
-		all = append(all, "A limit or a penalty of "+policiesOf(empty)+" still denies it; a reset of that policy ends that.")
+		all = append(all, "A limit or a penalty of "+policiesOf(empty)+" still denies it.")
 	}
 	if why := q.beyondReset(); why != "" {
 		all = append(all, why)

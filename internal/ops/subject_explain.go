@@ -234,6 +234,9 @@ func (q *inquiry) describe(r *foundRow) adminapi.ExplainedRow {
 		Shadow: r.Shadow, Other: r.other, Shared: r.shared, Quota: r.isQuota(), Resets: r.used() && q.reaches(r),
 		Previous: DescribePrevious(r.previous),
 	}
+	if row.Query != "" && q.lacksGrant(r) { // without a query, the name may be a secret
+		row.GrantTo = q.client()
+	}
 	if b := r.billed; b.Included > 0 {
 		row.Left = display.Count(max(b.Included-b.Used, 0)) + " of " + display.Count(b.Included)
 		row.Used = DescribeUsed(b.Used, b.Included, b.Over)

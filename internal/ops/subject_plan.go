@@ -72,6 +72,15 @@ func (q *inquiry) grantOffers(quotas []foundRow) (offers []GrantOffer, refusing 
 	return offers, refusing
 }
 
+// lacksGrant reports whether a row is a used-up quota of the subject's client that takes a grant.
+func (q *inquiry) lacksGrant(r *foundRow) bool {
+	if r.rule == nil || !r.isQuota() || !r.denies() || r.Penalized || r.shared {
+		return false
+	}
+	_, err := q.view.NewGrant(q.client(), r.rule.Name, 0, q.now)
+	return err == nil
+}
+
 func (q *inquiry) currentGrants() []policy.Grant {
 	return slices.DeleteFunc(q.view.Records().Grants(q.client()), func(g policy.Grant) bool { return g.End <= q.now })
 }

@@ -156,3 +156,46 @@ func TestTemporaryAndPermanentWritesAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestResetLeavesQuotas(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		n := harness.BalancedNodes(t)[1]
+		expectOutput(t, n, applying(t, apiFile+
+			"  - {name: month, tier: pro, limit: 10, window: 1mo, algo: fixed-window, scope: m}\n"+
+			"  - {name: day, endpoint: /export, limit: 10, window: 1d, scope: d}\n"), 0, "3 added")
+		n.Do(t, "RL.CLIENT.SET acme TIER pro")
+		replicate()
+		n.Do(t, "RL.CHECK acme ENDPOINT /export COST 10")
+		n.Do(t, "RL.ALLOW acme 10 30d COST 10")
+		expectOutput(t, n, "explain acme --endpoint /export", 0,
+			"rlserver grant acme UNITS --policy month", "To erase this quota's count: rlserver reset --policy day")
+
+		expectOutput(t, n, "reset acme", 0, "Buckets reset: 1.", "only if you name its policy", "rlserver grant acme")
+		for _, flags := range []string{"--tier pro", "--endpoint /export", "--attr a=b"} {
+			expectOutput(t, n, "reset acme "+flags, 0, "Nothing was reset")
+		}
+		expectInReply(t, n, "RL.RESET acme POLICY *", ":0")
+		expectInReply(t, n, "RL.RESET acme POLICY * TIER pro ENDPOINT /export", ":0")
+
+		// The reset of a former quota would erase the count that an undo brings back.
+		n.Do(t, "RL.POLICY.SET day ENDPOINT /export LIMIT 10 WINDOW 1h SCOPE d")
+		replicate()
+		expectInReply(t, n, "RL.RESET acme POLICY *", ":0")
+
+		expectOutput(t, n, "reset acme --policy month", 0, "10 of 10 units were used")
+		expectOutput(t, n, "reset --bucket acme", 0, "10 of 10 units were used")
+		expectInReply(t, n, "RL.RESET acme POLICY day", ":1")
+	})
+}
+
+// Only its owner knows whether a key is a quota.
+func TestResetOfAKeyWithoutItsOwner(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		nodes := harness.BalancedNodes(t)
+		_, followers := harness.WaitLeader(t, nodes...)
+		key := (&harness.Cluster{Nodes: nodes}).ClientOf(t, followers[0])
+		followers[0].Do(t, "RL.ALLOW "+key+" 1 1h")
+		followers[0].Kill(t)
+		expectOutput(t, followers[1], "reset "+key, 2, "but not all")
+	})
+}

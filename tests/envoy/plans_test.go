@@ -143,7 +143,8 @@ func TestPlansAtEveryEntrance(t *testing.T) {
 		s.expect("--policy key --bucket "+bucket, "explain", "json")
 		s.expect("Denied. Passes again in 19m", "explain", "--api-key-file", keyFile, "--endpoint", "GET /models")
 		s.expect("this request costs 5, by the price embed", "explain", "json", "--endpoint", "POST /embed")
-		s.expect("Buckets reset: 4.", "reset", "json")
+		s.expect("Buckets reset: 3.", "reset", "json")
+		s.expect("Buckets reset: 1.", "reset", "json", "--policy", "quota")
 
 		t.Log("a wrong price and its undo")
 		s.expect("PRICE 5 -> 1", "policies", "apply", servertest.WriteFile(t, "plans.yaml", strings.Replace(soldPlans, "price: 5", "price: 1", 1)))

@@ -46,14 +46,12 @@ func postReset(t *testing.T, n *harness.Node, query, form string) {
 func resetByEntrance(t *testing.T, n *harness.Node, i int) string {
 	t.Helper()
 	client := quotaClient(i)
-	switch i % 5 {
+	switch i % 4 {
 	case 0:
 		return n.Do(t, "RL.RESET "+client+" POLICY quota")
 	case 1:
-		return n.Do(t, "RL.RESET "+client+" POLICY *")
+		return runOn(t, n, "reset "+client+" --policy quota")
 	case 2:
-		return runOn(t, n, "reset "+client)
-	case 3:
 		return runOn(t, n, "reset --policy quota --bucket "+client)
 	}
 	query := "client=" + client + "&policy=quota"
@@ -101,6 +99,8 @@ func TestResetsDuringAMistake(t *testing.T) {
 				n.Do(t, fmt.Sprintf("RL.POLICY.SET quota LIMIT %d ALGO fixed-window %s", quotaLimit, mistake))
 				<-time.After(3 * time.Second)
 				postReset(t, n, "client="+quotaClient(10), "") // this form names no quota
+				runOn(t, n, "reset "+quotaClient(10))
+				n.Do(t, "RL.RESET "+quotaClient(10)+" POLICY *")
 				if reply := n.Do(t, "RL.RESET nobody POLICY quota"); reply != ":0" {
 					t.Errorf("the reset of an unknown client: %s", reply)
 				}
@@ -125,7 +125,7 @@ func TestResetOfAGuessedBucketDuringAMistake(t *testing.T) {
 		n.Do(t, "RL.CHECK ada ATTR team red COST 900")
 		n.Do(t, set+"1s")
 		<-time.After(3 * time.Second)
-		if told := runOn(t, n, "reset red"); !strings.Contains(told, "is not known. A reset of teams also erases the count that an undo") {
+		if told := runOn(t, n, "reset red --policy teams"); !strings.Contains(told, "is not known. A reset of teams also erases the count that an undo") {
 			t.Error(told)
 		}
 		runOn(t, n, "undo 2")

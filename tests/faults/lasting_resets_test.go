@@ -59,7 +59,7 @@ func TestResetOutlastsItsOwner(t *testing.T) {
 		r.asked.Do(t, "RL.CHECK "+client)
 		r.asked.Do(t, "RL.ALLOW "+client+" 1 30d")
 		settle(t, r.Nodes...)
-		replies, err := exchange(t, r.owner, "MULTI", "RL.RESET "+client+" POLICY *", "DEL "+client, "EXEC")
+		replies, err := exchange(t, r.owner, "MULTI", "RL.RESET "+client+" POLICY quota", "DEL "+client, "EXEC")
 		if err != nil || replies[3] != "[:1 :1]" {
 			t.Fatal(replies, err)
 		}
@@ -97,7 +97,7 @@ func TestResetWithoutItsReplicaIsNotAcknowledged(t *testing.T) {
 		if reply, _ := r.owner.Try(command); !strings.HasPrefix(reply, "-ERR outcome unknown: the reset was made, but") {
 			t.Errorf("the reset of a quota: %s", reply)
 		}
-		if result := harness.Run(t, "reset", client, "--url", "http://"+r.owner.AdminAddr); result.Exit != 2 {
+		if result := harness.Run(t, "reset", client, "--policy", "quota", "--url", "http://"+r.owner.AdminAddr); result.Exit != 2 {
 			t.Errorf("the subcommand: %+v", result)
 		}
 		r.heal(t)

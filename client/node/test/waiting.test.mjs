@@ -90,7 +90,8 @@ test("refund and reset", async (t) => {
   assert.equal(await limiter.reset(key), 1);
   await limiter.check(key, { tier: "py", cost: 5 });
   assert.equal(await limiter.refund(key, 2, { policy: "py-requests", tier: "py" }), 2);
-  assert.equal(await limiter.reset(key, { policy: "*" }), 2);
+  assert.equal(await limiter.reset(key, { policy: "*" }), 0); // these policies are quotas
+  assert.equal(await limiter.reset(key, { policy: "py-requests", tier: "py" }), 1);
 });
 
 test("a refund names its limit", async () => {
@@ -166,7 +167,7 @@ for (const end of ["abort", "reset"]) {
     const small = waitFor(key, 1);
     assert.equal((await spent(key))["worker-tokens"], 600);
     if (end === "abort") stop.abort();
-    else await limiter.reset(key, { policy: "*" });
+    else for (const policy of ["worker-requests", "worker-tokens"]) await limiter.reset(key, { policy });
     await Promise.all([small, large]);
     assert.deepEqual(await spent(key), { "worker-requests": 2, "worker-tokens": 601 });
   });

@@ -113,7 +113,8 @@ def test_refund_and_reset(connect, relay, key):
     assert limiter.allow(key, 1, 1)
     limiter.check(key, tier="py", cost=5)
     assert limiter.refund(key, 2, policy="py-requests", tier="py") == 2
-    assert limiter.reset(key, policy="*") == 2
+    assert limiter.reset(key, policy="*") == 0  # these policies are quotas
+    assert limiter.reset(key, policy="py-requests", tier="py") == 1
 
 
 def test_refund_names_its_limit(connect, key):
@@ -208,7 +209,8 @@ def test_a_denied_call_holds_up_later_ones(settings, key, spent, end):
         if end == "cancel":
             large.cancel()
         else:
-            await limiter.reset(key, policy="*")
+            await limiter.reset(key, policy="worker-requests")
+            await limiter.reset(key, policy="worker-tokens")
         assert await small
         await asyncio.wait([large])
         await limiter.close()

@@ -64,6 +64,8 @@ type ExplainedRow struct {
 	Shared bool `json:"shared,omitempty"` // others use the bucket too, so only a reset of Query refills it
 	Quota  bool `json:"quota,omitempty"`  // its window is a day or more
 	Resets bool `json:"resets,omitempty"` // it is in use, and a reset of the subject refills it
+
+	GrantTo string `json:"grant_to,omitempty"` // the client, if it has used up this quota and a grant can raise it
 }
 
 // RecordRow is one fact of a client's record or grants.
