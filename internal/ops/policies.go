@@ -60,8 +60,12 @@ func (c *Core) SetPolicy(caller Caller, ref PolicyRef, given *policy.Rule, done 
 		}
 		a.storePolicy(view, rule, ifVersion, func(rule *policy.Rule, err error) {
 			if ref.IfVersion == nil && KindOf(err) == WrongVersion {
-				repeat()
-				return
+				winner := c.View().Get(ref.Name)
+				if !differsOnlyInEnd(winner, rule.Policy) {
+					repeat()
+					return
+				}
+				rule, err = winner, nil // either end may win, and many callers who renew one block need not queue
 			}
 			stored := StoredPolicy{Rule: rule, Created: view.Active(ref.Name, now) == nil}
 			if err != nil {
@@ -79,6 +83,15 @@ func (c *Core) SetPolicy(caller Caller, ref PolicyRef, given *policy.Rule, done 
 		})
 		return nil
 	})
+}
+
+// differsOnlyInEnd reports whether stored, which may be nil, is temporary, and otherwise equal to p.
+func differsOnlyInEnd(stored *policy.Rule, p policy.Policy) bool {
+	if stored == nil || !stored.Temporary() {
+		return false
+	}
+	p.Expires = stored.Expires
+	return stored.Equal(&p)
 }
 
 // storePolicy writes rule, and passes it to done with its version. If it is a new quota, and another writer has

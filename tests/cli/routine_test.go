@@ -142,7 +142,7 @@ func TestTemporaryAndPermanentWritesAtOnce(t *testing.T) {
 			for i, n := range nodes {
 				c := harness.Dial(t, n.Addr, nil)
 				all.Go(func() {
-					reply := c.Do(t, fmt.Sprintf("RL.POLICY.SET %s LIMIT %d WINDOW 1h EXPIRES 1h", name, i+1))
+					reply := c.Do(t, fmt.Sprintf("RL.POLICY.SET %s LIMIT %d WINDOW 1h EXPIRES 1h", name, i%2+1))
 					if !strings.HasPrefix(reply, ":") && !strings.Contains(reply, "is permanent") {
 						t.Errorf("round %d: %s", round, reply)
 					}
