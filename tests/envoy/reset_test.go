@@ -33,16 +33,17 @@ func TestResetFindsTheBucketsOfAKey(t *testing.T) {
 		}
 	}
 	expectCall("checked", http.StatusOK)
-	expectReset("Buckets reset: 1. envoy:checked, bucket api_key=sha256:", "acme")
+	expectReset("Buckets reset: 1. envoy:checked, bucket api_key=sha256:", "acme", "--policy", "envoy:checked")
 	expectCall("checked", http.StatusOK)
 
 	// The slot of this bucket depends on the key itself, so only the key or a denial leads to its bucket.
 	expectCall("plain", http.StatusOK)
 	expectReset("envoy:plain (by api_key)", "acme")
-	expectReset("Buckets reset: 1. envoy:plain", "--api-key-file", servertest.WriteFile(t, "key", "canary-key\n"))
+	expectReset("Buckets reset: 1. envoy:plain", "--policy", "envoy:plain", "--api-key-file", servertest.WriteFile(t, "key", "canary-key\n"))
 	expectCall("plain", http.StatusOK)
 	expectCall("plain", http.StatusTooManyRequests)
-	expectReset("Buckets reset: 1. envoy:plain", "acme")
+	expectReset("Nothing was reset. The counts of the policies envoy:plain", "acme")
+	expectReset("Buckets reset: 1. envoy:plain", "acme", "--policy", "envoy:plain")
 	expectCall("plain", http.StatusOK)
 	if strings.Contains(s.Log.String(), "canary") {
 		t.Errorf("the log has the key:\n%s", s.Log.String())
