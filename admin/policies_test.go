@@ -88,21 +88,6 @@ func (f *fakePolicies) Delete(name string, ifVersion *uint64, done func(bool, er
 	done(existed, nil)
 }
 
-func (f *fakePolicies) Replace(set []*policy.Rule, keep bool, done func(error)) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.err != nil {
-		done(f.err)
-		return
-	}
-	f.index++
-	next, err := f.view.Apply(f.view.Diff(set, keep), f.index)
-	if err == nil {
-		f.view = next
-	}
-	done(err)
-}
-
 func (f *fakePolicies) ChangeList(changes []policy.Change, done func(error)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

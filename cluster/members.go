@@ -247,12 +247,6 @@ func (p Policies) Delete(name string, ifVersion *uint64, done func(existed bool,
 	p.propose(raftfsm.PolicyDelete{Name: name, IfVersion: ifVersion}, func(r raftfsm.Result, err error) { done(r.Existed, err) })
 }
 
-// Replace atomically stores a set of policies. It deletes all other policies unless keep is true.
-// It leaves temporary policies alone.
-func (p Policies) Replace(set []*policy.Rule, keep bool, done func(error)) {
-	p.propose(raftfsm.PolicyReplace{Rules: set, Keep: keep}, func(_ raftfsm.Result, err error) { done(err) })
-}
-
 // ChangeList stores or deletes the policies of one list or file, as raftfsm.ChangeList describes.
 func (p Policies) ChangeList(changes []policy.Change, done func(error)) {
 	var rules []*policy.Rule

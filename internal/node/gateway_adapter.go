@@ -47,11 +47,6 @@ func (p gatewayPolicies) SetGrant(_ policy.Grant, done func(previous int64, err 
 	done(0, p.gateway.ReadOnlyError())
 }
 
-// Replace implements ops.Policies. It always fails, because a gateway cannot change policies.
-func (p gatewayPolicies) Replace(_ []*policy.Rule, _ bool, done func(err error)) {
-	done(p.gateway.ReadOnlyError())
-}
-
 // ChangeList implements ops.Policies. It always fails, because a gateway cannot change policies.
 func (p gatewayPolicies) ChangeList(_ []policy.Change, done func(error)) {
 	done(p.gateway.ReadOnlyError())

@@ -35,9 +35,6 @@ type Policies interface {
 	// version; 0 means that the policy must not exist.
 	Set(p *policy.Policy, ifVersion *uint64, done func(version uint64, err error))
 	Delete(name string, ifVersion *uint64, done func(existed bool, err error))
-	// Replace atomically stores all policies in set. It deletes all other policies unless keep is true. It leaves
-	// temporary policies alone.
-	Replace(set []*policy.Rule, keep bool, done func(err error))
 	// ChangeList makes all changes of one list or file, or none. Each old policy must still have its version.
 	ChangeList(changes []policy.Change, done func(error))
 	Bounds() limit.Bounds

@@ -108,26 +108,8 @@ func (x *restorer) restore(ctx context.Context, c *backup.Contents) error {
 	case len(domains) > 0:
 		return finish(ctx, func(done func(error)) { x.stores().Domains.Replace(domains, true, done) })
 	}
-	return errors.Join(x.writePolicies(ctx, policies), x.writeClients(ctx, clients), x.writeGrants(ctx, grants))
-}
-
-func (x *restorer) writePolicies(ctx context.Context, changes []policy.Change) error {
-	var set []*policy.Rule
-	for _, c := range changes {
-		if c.Old == nil || !c.Old.Temporary() {
-			set = append(set, c.New)
-			continue
-		}
-		// Replace would leave a temporary policy alone.
-		_, err := Wait(ctx, func(done func(uint64, error)) { x.stores().Policies.Set(&c.New.Policy, nil, done) })
-		if err != nil {
-			return err
-		}
-	}
-	if len(set) == 0 {
-		return nil
-	}
-	return finish(ctx, func(done func(error)) { x.stores().Policies.Replace(set, true, done) })
+	err = changeList(ctx, x.stores().Policies, policies)
+	return errors.Join(err, x.writeClients(ctx, clients), x.writeGrants(ctx, grants))
 }
 
 func (x *restorer) writeClients(ctx context.Context, changes []policy.RecordChange) error {
