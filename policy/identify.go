@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/calendar"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/internal/request/apikey"
@@ -50,7 +49,7 @@ func (v *View) Recognize(req *Request) (found bool, err error) {
 	if record == nil && !req.UnverifiedClient {
 		record = v.records.named(req.Client)
 	}
-	if record == nil && !req.clientIsAddress() {
+	if record == nil {
 		record, req.KeyHash = v.records.ofKeyAsClient(req.Client)
 	}
 	if record == nil && slices.Contains(req.Secrets, attrClient) {
@@ -64,15 +63,9 @@ func (v *View) Recognize(req *Request) (found bool, err error) {
 	return true, nil
 }
 
-// clientIsAddress reports whether the client is the visitor's address, which saves Recognize a hash.
-func (q *Request) clientIsAddress() bool {
-	value, _ := q.attr(address.Attr)
-	return bytes.Equal(value, q.Client)
-}
-
 // ofKeyAsClient returns the record whose API key stands in place of a client's name, and the hash of that key.
 func (r *Records) ofKeyAsClient(client []byte) (packedRecord, *KeyHash) {
-	if r.Len() == 0 || r.named(client) != nil {
+	if r.Len() == 0 || isAddress(client) || r.named(client) != nil { // most strangers are addresses, and need no hash
 		return nil, nil
 	}
 	found, _, hash, _ := r.inValue(client) // a client with the keys of two records is neither of them

@@ -67,47 +67,39 @@ func (r *Record) withBucket(bucket, other []byte) *Record {
 // storedKey returns the key under which the store counts the bucket that a request names. Without its marks, the
 // request still finds a bucket that has got a label by them. No slot may be locked.
 func (s *Store) storedKey(slot uint16, key []byte, now int64) []byte {
-	labeled := policy.Labeled(key, slot)
-	if !bytes.Equal(labeled, key) {
-		return s.label(&s.slots[slot%Slots], policy.Unmarked(key), labeled, now)
+	sl, labeled := &s.slots[slot%Slots], policy.Labeled(key, slot)
+	if policy.HasMarks(key) {
+		s.learnMarks(labeled)
+		return s.relabel(sl, s.storedKey(slot, policy.Unmarked(key), now), labeled, now)
+	}
+	mayHaveSecrets := !bytes.Equal(labeled, key) && (s.labels.unchecked.has(slot) || !s.UsesLabels())
+	if mayHaveSecrets {
+		labeled = s.relabel(sl, key, labeled, now)
 	}
 	if names := s.markedNames(key); names != nil {
-		return s.labeledIfStored(&s.slots[slot%Slots], key, names)
-	}
-	return key
-}
-
-// label moves what sl has of a bucket to the key with its labels, and returns the key that is in use.
-func (s *Store) label(sl *slot, plain, labeled []byte, now int64) []byte {
-	s.learnMarks(labeled)
-	byName := policy.Labeled(plain, sl.number)
-	if bytes.Equal(byName, labeled) { // the request has no marks
-		labeled = s.labeledIfStored(sl, labeled, s.markedNames(labeled))
-	}
-	sl.mu.Lock()
-	mayMove := !sl.replica
-	sl.mu.Unlock()
-	if !mayMove || !s.UsesLabels() {
-		s.labels.unchecked.add(sl.number)
-		if s.holds(sl, labeled) {
-			return labeled
-		}
-		return plain
-	}
-	for _, from := range [][]byte{plain, byName} {
-		if !bytes.Equal(from, labeled) && s.holds(sl, from) {
-			s.moveBucket(sl, from, labeled, now)
+		if other := policy.Labeled(policy.Marked(key, names), slot); s.holds(sl, other) {
+			return other
 		}
 	}
 	return labeled
 }
 
-// labeledIfStored returns key with labels for the values of names if sl has that bucket, and otherwise key.
-func (s *Store) labeledIfStored(sl *slot, key []byte, names []string) []byte {
-	if other := policy.Labeled(policy.Marked(key, names), sl.number); !bytes.Equal(other, key) && s.holds(sl, other) {
-		return other
+// relabel moves a bucket to the key with its labels, if this node may, and returns the key that is in use.
+func (s *Store) relabel(sl *slot, plain, labeled []byte, now int64) []byte {
+	if bytes.Equal(plain, labeled) {
+		return labeled
 	}
-	return key
+	sl.mu.Lock()
+	mayMove := !sl.replica && s.UsesLabels()
+	sl.mu.Unlock()
+	switch {
+	case mayMove && s.holds(sl, plain):
+		s.moveBucket(sl, plain, labeled, now)
+	case !mayMove && !s.holds(sl, labeled):
+		s.labels.unchecked.add(sl.number)
+		return plain
+	}
+	return labeled
 }
 
 // holds reports whether sl has a bucket, its previous window or its penalty.
@@ -205,7 +197,6 @@ func (s *Store) LabelSecrets(clock func() int64, serves func(slot uint16) bool) 
 		if !serves(slot) || !s.UsesLabels() {
 			return
 		}
-		s.labels.unchecked.remove(slot)
 		view := s.view()
 		var keys [][]byte
 		s.slots[slot].walkAll(slice.Check, func(_ uint64, e *entry) {
@@ -218,5 +209,6 @@ func (s *Store) LabelSecrets(clock func() int64, serves func(slot uint16) bool) 
 			s.storedKey(slot, key, clock())
 			slice.Check()
 		}
+		s.labels.unchecked.remove(slot)
 	})
 }

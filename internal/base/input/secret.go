@@ -74,7 +74,7 @@ func MayBeSecret[T string | []byte](name T) bool {
 	}
 	end := string(buf[start:])
 	for _, ending := range &secretEndings {
-		if strings.HasSuffix(end, ending) {
+		if ending[len(ending)-1] == buf[len(buf)-1] && strings.HasSuffix(end, ending) {
 			return end != "generickey" // Envoy's name for a constant
 		}
 	}
