@@ -11,6 +11,7 @@ import (
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
+	"github.com/rlserver/rlserver/internal/request/label"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -186,6 +187,9 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 	values, ok := q.bucket.Values(rule)
 	if !ok {
 		values = nil
+	} else if listed := bucketname.Of(rule, bucketname.With(policy.Request{}, values)); label.In(listed.Bucket) {
+		q.bucket, q.name = listed, listed.Bucket // the given name may have the secret
+		values, _ = listed.Values(rule)
 	}
 	if share, isShare := q.bucket.ShareValues(rule); isShare {
 		values = share

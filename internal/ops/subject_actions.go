@@ -43,7 +43,7 @@ func (c *Core) Explain(ctx context.Context, caller Caller, question Question) (a
 
 func (c *Core) explain(ctx context.Context, caller Caller, question Question, r *activity.Report) (*inquiry, error) {
 	if question.Subject.Policy != "" {
-		question = c.byLabel(ctx, caller, question, r)
+		question = c.byLabel(ctx, caller, question)
 	}
 	q, err := c.newInquiry(caller, question)
 	if err := cmp.Or(caller.Check("rl.explain"), err); err != nil {
@@ -100,10 +100,8 @@ func (a *attempt) act(ctx context.Context, question Question, request *adminapi.
 		return nil, 0, err
 	}
 	view, stale := Wait(ctx, a.core.Policies.Latest)
-	if a.action == Block {
-		question = a.core.byLabel(ctx, a.caller, question, &activity.Report{})
-	} else if question.Subject.Policy != "" && question.Subject.Bucket == "" {
-		question = a.core.byLabel(ctx, a.caller, question, new(a.core.Report(ctx)))
+	if a.action == Block || question.Subject.Policy != "" {
+		question = a.core.byLabel(ctx, a.caller, question)
 	}
 	q, err := a.core.newInquiry(a.caller, question)
 	if err != nil {

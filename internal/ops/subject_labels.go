@@ -69,28 +69,21 @@ func (q *inquiry) noticeMarks(ctx context.Context) (noticed bool) {
 	return noticed
 }
 
-// byLabel returns the question with a label in place of a typed secret, if buckets show that it is one. With a policy,
-// the subject becomes that policy's bucket, and otherwise the client.
-func (c *Core) byLabel(ctx context.Context, caller Caller, question Question, report *activity.Report) Question {
-	subject, word := &question.Subject, cmp.Or(question.APIKey, question.Subject.Client)
-	if word == "" || subject.Bucket != "" || isNetwork(word) || holderOf(c.View(), word) != "" {
+// byLabel returns the question with a label in place of a typed secret, if buckets have that label as their client.
+func (c *Core) byLabel(ctx context.Context, caller Caller, question Question) Question {
+	word := cmp.Or(question.APIKey, question.Subject.Client)
+	if word == "" || question.Subject.Bucket != "" || isNetwork(word) || holderOf(c.View(), word) != "" {
 		return question
 	}
 	ofWord := question
 	ofWord.Subject.Policy = ""
 	q, err := c.newInquiry(caller, ofWord)
-	if err != nil || q.findNow(ctx, report) != nil {
+	if err != nil || q.findNow(ctx, &activity.Report{}) != nil {
 		return question // the caller meets the same error, or needs no owner
 	}
 	for _, row := range q.rows {
-		switch client := clientOf(q.view, row.Name); {
-		case !hasHashOf(row.Name.Bucket, word):
-		case subject.Policy == "" && label.Is([]byte(client)):
-			question.APIKey, subject.Client = "", client
-			return question
-		case subject.Policy == row.Name.Policy:
-			question.APIKey, subject.Client, subject.Bucket = "", "", row.Name.Bucket
-			return question
+		if client := clientOf(q.view, row.Name); slices.Contains(clientLabels(word), client) {
+			question.APIKey, question.Subject.Client = "", client
 		}
 	}
 	return question

@@ -136,7 +136,7 @@ func TestPlansAtEveryEntrance(t *testing.T) {
 		}
 
 		<-time.After(5 * time.Second) // until all have reported their denials
-		bucket := "api_key=sha256:" + client.KeyHash("canary-json-1")[:12]
+		bucket := "api_key=sha256:" + client.KeyHash("canary-json-1")
 		keyFile := servertest.WriteFile(t, "key", "canary-json-1\n")
 		s.expect(bucket, "top", "--policy", "key")
 		s.expect(bucket, "usage", "key")

@@ -1,6 +1,7 @@
 package security_test
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -56,7 +57,11 @@ func TestNoBucketHasASecret(t *testing.T) {
 				run("sha256:", "usage", way.Name)
 			}
 			run(way.Name, "explain", way.Secret)
-			run("Buckets reset: 1.", "reset", way.Secret, "--policy", way.Name)
+			who := cmp.Or(map[string]string{ // the secret is only a part of these names
+				"endpoint": `--bucket=endpoint="GET /hooks/` + way.Secret + `/run"`,
+				"session":  "--bucket=client=app session_id=" + way.Secret,
+			}[way.Name], way.Secret)
+			run("Buckets reset: 1.", "reset", who, "--policy", way.Name)
 			servertest.Eventually(t, "no node repeats the denial", func() bool { return way.Send(t, web, nodes[2].Server) })
 			passes(way, harness.SecretLimit-1)
 		}
@@ -64,6 +69,11 @@ func TestNoBucketHasASecret(t *testing.T) {
 		do("RL.USAGE canary-a TIER header", "used :10")
 		do("RL.USAGE app TIER token ATTR token canary-h", "used :10")
 		do("RL.CHECK app TIER segment URI /hooks/canary-f-7f3K9xQ2", "[:0 ")
+		run("Denied.", "explain", "app", "--tier", "session", "--attr", "session_id=canary-i")
+		run("Denied.", "explain", "app", "--tier", "segment", "--endpoint", "GET /hooks/canary-f-7f3K9xQ2")
+		run("Denied.", "explain", "--policy", "session", "--bucket", "client=app session_id=canary-i")
+		run("Buckets reset: 1.", "reset", "app", "--policy", "session", "--attr", "session_id=canary-i")
+		do("RL.INSPECT app POLICY token ATTR token canary-h", "remaining :0")
 		do("RL.RESET app POLICY token ATTR token canary-h", ":1")
 		do("RL.CLIENT.SET acme TIER header APIKEY canary-acme", ":")
 		do("RL.CHECK canary-acme COST 4", "header")

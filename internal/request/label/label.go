@@ -28,7 +28,7 @@ const (
 var (
 	longSegment = regexp.MustCompile(`[^/?&=;\s]{` + strconv.Itoa(shortestToken) + `,}`)
 	// words matches the segments that a programmer writes, such as reset-password and pubsub.v1.ListTopics.
-	words = regexp.MustCompile(`^[A-Z]?[a-z]{2,15}(([-_.][A-Za-z]|[A-Z])[a-z]{1,14}|[-_.]v\d)*$`)
+	words = regexp.MustCompile(`^[A-Z]?[a-z]{2,15}([A-Z][a-z]{1,14}|[-_.]([A-Za-z][a-z]{0,14}|v?\d{1,4}))*$`)
 )
 
 // Replace returns the value of a name in PER or of a descriptor, with the result of by in place of each secret:
@@ -96,9 +96,12 @@ func isHashed(value []byte) bool {
 }
 
 // Is reports whether value is a label.
-func Is(value []byte) bool {
-	_, found := slotIn(value)
-	return found && len(value) == labelSize
+func Is(value []byte) bool { return len(value) == labelSize && In(string(value)) }
+
+// In reports whether text has a label.
+func In(text string) bool {
+	_, found := slotIn([]byte(text))
+	return found
 }
 
 // Slot returns the slot of the values that select a bucket: that of their first label, or else their hash slot.

@@ -27,6 +27,7 @@ func TestReplace(t *testing.T) {
 		{"endpoint", "/bot/qwertyuiopasdfghjklz", "/bot/*"},
 		{"endpoint", "/reset-your-password/getCustomerOrders", "/reset-your-password/getCustomerOrders"},
 		{"endpoint", "/google.pubsub.v1.Publisher/Publish", "/google.pubsub.v1.Publisher/Publish"},
+		{"endpoint", "/sales-report-2027-01-a.csv", "/sales-report-2027-01-a.csv"},
 		{"path", "/a?sig=" + long + "&b=1", "/a?sig=*&b=1"},
 	} {
 		got := Replace([]byte(c.name), []byte(c.value), func([]byte) []byte { return []byte("*") })
