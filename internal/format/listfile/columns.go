@@ -1,6 +1,7 @@
 package listfile
 
 import (
+	"cmp"
 	"encoding/csv"
 	"fmt"
 	"maps"
@@ -22,27 +23,25 @@ import (
 //   - A number in a column named count, hits, reports, score or port, or in that of ipsum, is ignored. So is a
 //     column named reason, comment, note or description.
 //   - Another number that may be the size of a range is refused; see listNumbers.
-//   - An address after "-" or "to", or in a column named end, ends a range. Without a header, so does a higher
-//     address that mayEndRange accepts, and any higher one if the row continues a sorted list of such ranges.
-//   - A mask is refused, and so is any other address, unless it is a range around the first.
+//   - An address after "-" or "to", or below the header start,end, ends a range. Without a header, so does a
+//     higher address in the second column, if endsRange accepts it.
+//   - A mask is refused, and so is any other address, unless a later column names a range around the first.
 
 const separators = "\t,;|" // of columns, besides spaces
 
-// listHeader is what a header says about the columns after the address.
+// listHeader names the columns of the rows below it.
 type listHeader struct {
-	separator  rune     // ' ' for any white space
-	names      []string // in lower case, with only their letters and digits
-	fields     []string // the names as written, also empty ones at the start
-	hasColumns bool     // a row names several columns, even if none is known
+	separator rune     // ' ' for any white space
+	names     []string // as written; nil without a header
 }
 
 var (
 	lengthName = regexp.MustCompile(`^(ip(v[46])?|net|network|subnet|cidr)?(mask|prefix|cidr)(len|length|bits|size)?$`)
 	startName  = regexp.MustCompile(`^(ip(v[46])?)?(range)?(start|starting|first|begin|from)(ip(v[46])?)?(addr|address)?$`)
 	endName    = regexp.MustCompile(`^(ip(v[46])?)?(range)?(end|ending|last|stop|to)(ip(v[46])?)?(addr|address)?$`)
-	// ignoredName matches the columns of counts and remarks. The last is ipsum's.
-	ignoredName = regexp.MustCompile(`^(count|hits|reports|score|port|` +
-		`(reason|comment|note|description)s?|numberofblacklists)$`)
+	remarkName = regexp.MustCompile(`^(reason|comment|note|description)s?$`)
+	// ignoredName matches the columns of counts and remarks. numberofblacklists is ipsum's.
+	ignoredName = regexp.MustCompile(`^(count|hits|reports|score|port|numberofblacklists)$|` + remarkName.String())
 	// sizeName matches the columns whose numbers may be prefix lengths, or something else.
 	sizeName = regexp.MustCompile(`^((sub)?net(work)?)?(bits|len|length|size|slash)?$`)
 )
@@ -56,37 +55,29 @@ func columnName(cell string) string {
 	}, cell)
 }
 
-// read takes a line without an address as the header if it has columns, or names a known one. Unless isRow, it is
-// a comment.
-func (h *listHeader) read(whole string, isRow bool) {
-	whole = strings.TrimLeft(whole, "#/ ")
-	line := strings.TrimLeftFunc(whole, isListSeparator)
+// read takes a line without an address as the header if it names a known column, or is a row with separators.
+// Unless isRow, it is a comment.
+func (h *listHeader) read(line string, isRow bool) {
+	if !isRow {
+		line = strings.TrimLeft(line, "#/; \t")
+	}
 	if first, _ := firstCell(line); !isRow && !noAddress.MatchString(first) {
 		return
 	}
 	next := listHeader{separator: separatorOf(line)}
-	for _, cell := range split(whole, next.separator) {
-		next.fields = append(next.fields, strings.TrimSpace(cell))
-	}
-	known := false
-	for i, cell := range split(line, next.separator) {
-		name := columnName(cell)
-		next.names = append(next.names, name)
-		for _, pattern := range []*regexp.Regexp{lengthName, endName, ignoredName, actionName} {
-			known = known || i > 0 && pattern.MatchString(name)
+	next.names = split(line, next.separator)
+	isTable := isRow && next.separator != ' '
+	first, later := next.cells(line)
+	isStart := startName.MatchString(columnName(first.field))
+	for _, cell := range later {
+		name := cell.field
+		isKnown := lengthName.MatchString(name) || ignoredName.MatchString(name) || actionName.MatchString(name)
+		switch {
+		case isKnown, isStart && endName.MatchString(name), isTable && name != "":
+			*h = next
 		}
 	}
-	next.hasColumns = isRow && next.separator != ' ' && itemAt(next.names, 1) != ""
-	if known || next.hasColumns {
-		*h = next
-	}
-	if isRow {
-		h.hasColumns = next.hasColumns
-	}
 }
-
-// hasRanges is false for a header such as ip,last, whose second column may be a date.
-func (h *listHeader) hasRanges() bool { return startName.MatchString(h.names[0]) }
 
 func separatorOf(line string) rune {
 	if i := strings.IndexAny(line, separators); i >= 0 {
@@ -95,24 +86,33 @@ func separatorOf(line string) rune {
 	return ' '
 }
 
-// cells returns the name of the column with a row's address, and the cells after that.
-func (h *listHeader) cells(line string) (column string, after []label) {
-	line = withoutComment(line)
+// cells returns the first word of a row with its column's name as written, and a label for each later column.
+// Further words in the first cell get no name.
+func (h *listHeader) cells(line string) (first label, after []label) {
 	separator := h.separator
-	if h.names == nil || !strings.ContainsRune(line, separator) {
-		separator = separatorOf(line)
+	if h.names == nil || separator == ' ' {
+		line = withoutComment(line)
+		separator = cmp.Or(separator, separatorOf(line))
 	}
-	found := false
-	for i, cell := range split(line, separator) {
-		field := itemAt(h.fields, min(i, max(len(h.fields)-1, 0))) // the last may have spaces
-		switch cell = strings.TrimFunc(cell, isListSeparator); {
-		case found:
-			after = append(after, label{field: columnName(field), value: cell})
-		case cell != "":
-			found, column = true, field
+	row := split(line, separator)
+	if n := len(h.names); n > 1 && separator == ' ' && remarkName.MatchString(columnName(h.names[n-1])) {
+		row = row[:min(len(row), n)] // the other words belong to the remark
+	}
+	for i := range max(len(row), len(h.names)) {
+		name, value := itemAt(h.names, i), strings.TrimFunc(withoutComment(itemAt(row, i)), isListSeparator)
+		if first.value != "" {
+			after = append(after, label{field: columnName(name), value: value})
+			continue
+		}
+		for j, word := range strings.FieldsFunc(value, isListSeparator) {
+			if j == 0 {
+				first = label{field: strings.TrimSpace(name), value: word}
+			} else {
+				after = append(after, label{value: word})
+			}
 		}
 	}
-	return column, after
+	return first, after
 }
 
 func split(line string, separator rune) []string {
@@ -129,38 +129,55 @@ func split(line string, separator rune) []string {
 	return cells
 }
 
-// rewrite returns a row as a line that needs no header: with a prefix length at its address, with a dash
-// before the end of a range, and without counts. It fails if the prefix length is damaged, or is missing
-// after an address that ends in 0.
-func (h *listHeader) rewrite(line string) (string, error) {
-	row := split(strings.TrimLeftFunc(line, isListSeparator), h.separator)
-	var cells []string
-	for i := range max(len(row), len(h.names)) {
-		cell, name := itemAt(row, i), itemAt(h.names, i)
-		cell = strings.TrimFunc(withoutComment(cell), isListSeparator)
-		length, isNumber := wholeNumber(strings.TrimPrefix(cell, "/"))
-		_, isNetwork := address.ParseRange(cell)
-		first, err := netip.ParseAddr(itemAt(cells, 0))
-		isLength := err == nil && !isNetwork && lengthName.MatchString(name)
-		isEnd := err == nil && endName.MatchString(name) && (name != "to" || h.hasRanges()) // "IPs to block"
+// join returns a row's entry with its prefix length or its end, and the other cells that are no counts or remarks.
+// An empty cell for the length or the end means a single address, unless that ends in 0.
+func (r *blocklistReader) join(first label, cells []label) (entry string, others []label, _ error) {
+	entry = first.value
+	isStart := startName.MatchString(columnName(first.field))
+	lacksEnd := isStart
+	for i, cell := range cells {
+		addr, bare := bareAddress(entry)
+		length, isNumber := wholeNumber(strings.TrimPrefix(cell.value, "/"))
+		_, isNetwork := address.ParseRange(cell.value)
+		isLength := bare && !isNetwork && lengthName.MatchString(cell.field)
+		isEnd := bare && isStart && endName.MatchString(cell.field)
 		switch {
-		case i == 0:
-			cells = append(cells, cell)
+		case (isLength || isEnd) && cell.value == "" && lastByte(addr) != 0:
+			lacksEnd = false
 		case isLength && isNumber:
-			cells[0] += "/" + strconv.Itoa(length)
-		case isLength && (cell != "" || lastByte(first) == 0):
-			return "", fmt.Errorf("want a prefix length such as 24 in the column %s, got %.80q", name, cell)
-		case ignoredName.MatchString(name), lengthName.MatchString(name) && strings.Contains(cells[0], "-"):
-		case isEnd && isNetwork, isEnd && h.hasRanges() && (cell != "" || lastByte(first) == 0):
-			cells[0] += "-" + cell
+			entry += "/" + strconv.Itoa(length)
+		case isLength:
+			return "", nil, fmt.Errorf("want a prefix length such as 24 in the column %s, got %.80q", cell.field, cell.value)
+		case isEnd, bare && i == 0 && r.endsRange(addr, cell.value):
+			entry += "-" + cell.value
+		case ignoredName.MatchString(cell.field), lengthName.MatchString(cell.field) && strings.Contains(entry, "-"):
 		default:
-			cells = append(cells, cell)
+			others = append(others, cell)
 		}
 	}
-	if _, bare := bareAddress(cells[0]); bare && h.hasRanges() && !slices.ContainsFunc(h.names, endName.MatchString) {
-		return "", fmt.Errorf("the header names %s as a start; want a column named end or prefix too", cells[0])
+	if _, bare := bareAddress(entry); bare && lacksEnd {
+		return "", nil, fmt.Errorf("the header names %s as a start; want a column named end or prefix too", entry)
 	}
-	return strings.Join(cells, string(h.separator)), nil
+	return entry, others, nil
+}
+
+const roundSize = 64 // addresses; few ranges are smaller
+
+// endsRange reports whether the second column of a file without a header ends a range. Two columns may also be a
+// source and its target, so they must look like a range, or continue a sorted list of ranges.
+func (r *blocklistReader) endsRange(first netip.Addr, second string) bool {
+	last, bare := bareAddress(second)
+	if r.header.names != nil || !bare || first.Is4() != last.Is4() || last.Less(first) {
+		return false
+	}
+	near, _ := first.Prefix(first.BitLen() / 2) // cannot fail
+	isRound := lastByte(first)%roundSize == 0 && lastByte(last)%roundSize == roundSize-1
+	follows := r.lastEnd.IsValid() && r.lastEnd.Less(first)
+	if !near.Contains(last) && !isRound && !follows {
+		return false
+	}
+	r.lastEnd = last
+	return true
 }
 
 // itemAt returns "" beyond the end of items.
@@ -173,15 +190,6 @@ func itemAt(items []string, i int) string {
 
 func isListSeparator(c rune) bool { return unicode.IsSpace(c) || strings.ContainsRune(`,;|"'`, c) }
 
-// listWords splits text at separators and brackets, and removes the dashes and dots around each word.
-func listWords(text string) []string {
-	words := strings.FieldsFunc(text, func(c rune) bool { return isListSeparator(c) || strings.ContainsRune("()[]<>=", c) })
-	for i, word := range words {
-		words[i] = strings.Trim(word, "-–—~.…")
-	}
-	return words
-}
-
 // wholeNumber also reads 24.0, as a spreadsheet may write it.
 func wholeNumber(word string) (int, bool) {
 	if digits, decimals, found := strings.Cut(word, "."); found && strings.Trim(decimals, "0") == "" {
@@ -192,54 +200,45 @@ func wholeNumber(word string) (int, bool) {
 }
 
 var (
-	// joiningWord matches what can stand between the two ends of a range.
-	joiningWord = regexp.MustCompile(`^(?i:[^\pL\pN]*|to|through|thru|until|till|and)$`)
 	// maskWord matches /24, and a mask in decimal, as a wildcard, in hex or for IPv6.
-	maskWord = regexp.MustCompile(`^(?i:/\d{0,3}|255(\.\d+){3}|0(\.\d+){2}\.\d*[13579]|0xff[\da-f]{6}|ffff:[\da-f:]+)$`)
+	maskWord = regexp.MustCompile(`^(?i:/\d{1,3}|255(\.\d+){3}|0(\.\d+){2}\.\d*[13579]|0xff[\da-f]{6}|ffff:[\da-f:]+)$`)
 	// labeledMask matches "netmask 255.255.255.0" and "prefixlen=24".
 	labeledMask = regexp.MustCompile(`(?i)(mask|wildcard|prefix|cidr)[ _-]?(len|length|bits)?[\s:=]+(\d|ffff)`)
+	// shortEnd matches the line "192.0.2.1 - 9".
+	shortEnd = regexp.MustCompile(`^[[:xdigit:].:]+\s+(?i:[-–—~]|\.\.+|to|through|thru)\s*\d+(\.\d+){0,2}\s*$`)
 	// firstGroups matches 192.0. or 2001:db8: at the start of an address.
 	firstGroups = regexp.MustCompile(`^(\w*[.:]){2}`)
-	// dottedYear matches a date such as 31.10.2026.
-	dottedYear = regexp.MustCompile(`^\d+\.\d+\.\d{4}`)
-	// shortEnd matches the rest of "192.0.2.1 - 9".
-	shortEnd = regexp.MustCompile(`^\s+(?i:[-–—~]|\.\.+|to|through|thru)\s*\d+(\.\d+){0,2}\s*$`)
+	// dateOrHost matches 31.10.2026 and 192.0.2.7.example.com.
+	dateOrHost = regexp.MustCompile(`^\d+\.\d+\.\d{4}|\.[a-w][a-z]+$`)
 )
 
-// continuesNetwork reports whether the text after a network has a mask, the end of a range or another
-// address. bare says that the network is addr, without a prefix length.
-func continuesNetwork(addr netip.Addr, bare bool, rest string) bool {
-	atStart := true
-	for _, word := range listWords(rest) {
-		start, _, _ := strings.Cut(word, "-")
-		other, isNetwork := address.ParseRange(start)
-		isAround := other.Contains(addr) && (other.Addr() != addr || other.IsSingleIP())
-		switch {
-		case atStart && bare && beginsAlike(addr, word):
-			return true
-		case isNetwork && (atStart || !isAround):
-			return true
-		case (atStart || bare) && maskWord.MatchString(word):
-			return true
+// continuesEntry reports whether the cells after an entry have a mask, the end of a range or another address.
+func continuesEntry(entry string, cells []label) bool {
+	addr, bare := bareAddress(entry)
+	isGap := func(c rune) bool { return isListSeparator(c) || strings.ContainsRune("()[]<>=", c) }
+	var text strings.Builder
+	for i, cell := range cells {
+		text.WriteString(cell.value + " ")
+		for word := range strings.FieldsFuncSeq(cell.value, isGap) {
+			word = strings.Trim(word, "-–—~.…")
+			start, _, _ := strings.Cut(word, "-")
+			other, isNetwork := address.ParseRange(start)
+			isAround := i > 0 && cell.field != "" && other.Contains(addr) && other.Addr() != addr
+			isMask := (bare || i == 0) && maskWord.MatchString(word)
+			switch {
+			case word == entry, isAround: // an export repeats the address of a host without a name
+			case isNetwork, isMask, bare && i < 2 && beginsAlike(addr, word):
+				return true
+			}
 		}
-		atStart = atStart && joiningWord.MatchString(word)
 	}
-	return bare && (labeledMask.MatchString(rest) || shortEnd.MatchString(rest))
+	return bare && labeledMask.MatchString(text.String())
 }
 
 // beginsAlike reports whether word may be the end of a range from addr, even a damaged one.
 func beginsAlike(addr netip.Addr, word string) bool {
 	groups := firstGroups.FindString(strings.ToLower(word))
-	return groups != "" && strings.HasPrefix(addr.String(), groups) && !dottedYear.MatchString(word)
-}
-
-const roundSize = 64 // addresses; few ranges are smaller
-
-// mayEndRange reports whether last, which is not below first, is more likely the end of a range than an unrelated address.
-func mayEndRange(first, last netip.Addr) bool {
-	near, _ := first.Prefix(first.BitLen() / 2) // cannot fail
-	isRound := lastByte(first)%roundSize == 0 && lastByte(last)%roundSize == roundSize-1
-	return near.Contains(last) || isRound
+	return groups != "" && strings.HasPrefix(addr.String(), groups) && !dateOrHost.MatchString(word)
 }
 
 func lastByte(addr netip.Addr) byte { return addr.As16()[15] }
@@ -253,13 +252,14 @@ type numberColumn struct {
 	counts int // the numbers without a doubt
 }
 
-// add judges the numbers among the cells beside an address.
-func (l listNumbers) add(line int, addr netip.Addr, cells []label) error {
+// add judges the numbers among the cells beside an entry, unless that is a range already.
+func (l listNumbers) add(line int, entry string, cells []label) error {
 	const shortestUsual = 16
+	addr, bare := bareAddress(entry)
 	for _, cell := range cells {
 		name := columnName(cell.field)
 		n, isNumber := wholeNumber(strings.Trim(cell.value, "/()[]"))
-		if !isNumber || n == addr.BitLen() || ignoredName.MatchString(name) {
+		if !bare || !isNumber || n == addr.BitLen() || ignoredName.MatchString(name) {
 			continue
 		}
 		if l[name] == nil {

@@ -48,6 +48,8 @@ func TestColumnsAfterAnAddress(t *testing.T) {
 		{text: `"ip","note","mask"` + "\n" + `"198.51.100.0","ticket #5","24"`, want: "198.51.100.0/24"},
 		{text: "ip mask\n198.51.100.0 24", want: "198.51.100.0/24"},
 		{text: "# IP\tnumber of (black)lists\n45.0.0.0\t8\n198.51.100.0\t24", want: "45.0.0.0 198.51.100.0"},
+		{text: "# ip reason\n198.51.100.0 failed 24 times", want: "198.51.100.0"},
+		{text: "ip,host\n192.0.2.7,192.0.2.7.example.com", want: "192.0.2.7"},
 		{text: "ip,count\n198.51.100.0,24", want: "198.51.100.0"},
 		{text: "198.51.100.0\t9\n192.0.2.7\t3", want: "192.0.2.7 198.51.100.0"},
 		{text: "198.51.100.0/32,24\n192.0.2.0/25,24", want: "192.0.2.0/25 198.51.100.0"},

@@ -107,6 +107,9 @@ func (r *blocklistReader) readJSON(text string) error {
 		return fmt.Errorf(`line %d: want JSON like {"hooks": ["192.0.2.0/24"]}: %w`, j.currentLine(), err)
 	}
 	entries := j.entries()
+	if len(entries) == 0 {
+		return nil
+	}
 	for i, e := range entries {
 		if r.senseOfKey(e.place.field) != 0 { // as in [{"allow": "192.0.2.7"}]
 			named := *e.labels
@@ -125,7 +128,7 @@ func (r *blocklistReader) readJSON(text string) error {
 		case !bare || e.place.field == "" && e.labels.pieces < 2:
 			err = r.addEntry(e.text, "")
 		case e.labels.pieces < 2:
-			err = cmp.Or(r.addEntry(e.text, ""), r.numbers.add(e.line, addr, e.labels.values))
+			err = cmp.Or(r.addEntry(e.text, ""), r.numbers.add(e.line, e.text, e.labels.values))
 		case !e.labels.repeats(addr, e.text):
 			err = fmt.Errorf("%.80q stands beside another address or a size, and may be half of a range; "+
 				"want each entry alone and in one string, such as 192.0.2.0/24, which jq can make", e.text)
@@ -212,7 +215,6 @@ func (j *jsonList) addString(s jsonString) {
 
 func beginsWithAddress(text string) bool {
 	cell, _ := firstCell(text[:min(len(text), maxLine)])
-	_, isNetwork := address.ParseRange(cell)
-	_, err := netip.ParseAddrPort(cell)
-	return isNetwork || err == nil
+	_, isNetwork := address.ParseRange(address.Plain(cell))
+	return isNetwork
 }

@@ -2,6 +2,7 @@ package listfile
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
 	"regexp"
@@ -17,7 +18,10 @@ import (
 var (
 	lineComment = regexp.MustCompile(`(#|(^|\s);|^\s*//).*`)
 	// spacedCell matches a semicolon that starts no comment, because only a number or an address follows it.
+	// It may still be meant as one, so it is doubled: only the very next cell can end a range.
 	spacedCell = regexp.MustCompile(`(\S)\s+;(\s*(/?[\d.]+|[[:xdigit:]]*:[[:xdigit:]:]+)(/\d+)?\s*(;|$))`)
+	// emptyOrComment matches ";192.0.2.7" and ";;2001:db8::1".
+	emptyOrComment = regexp.MustCompile(`^;+"?(\d+\.\d+\.\d+\.|[[:xdigit:]]{4}:)`)
 	// noAddress matches the first word of a table's header, and of Tor's lines without an address.
 	noAddress = regexp.MustCompile(`^(?i:sep=|ExitNode|Published|LastStatus|(src|source|client|remote)?[_-]?` +
 		`(ip|ipv4|ipv6)?[_-]?(addr|address|cidr|net|network|prefix|range|subnet)?(s|es)?)$`)
@@ -26,14 +30,14 @@ var (
 	// likeClient matches the name of a client or a host, which someone may expect the list to block.
 	likeClient = regexp.MustCompile(`^[a-z\d.@-]+$`)
 	// dashedRange matches the two ends of a range with a mark between them, and the rest of the line.
-	dashedRange = regexp.MustCompile(`^([[:xdigit:].:]+)(?:\s*[-–—]\s*|\s+(?i:to)\s+)([[:xdigit:].:]+)($|[\s,;|"'].*)`)
+	dashedRange = regexp.MustCompile(`^([\s,;|"']*[[:xdigit:].:]+)(?:\s*[-–—]\s*|\s+(?i:to)\s+)([[:xdigit:].:]+)($|[\s,;|"'].*)`)
 )
 
 func withoutComment(line string) string {
 	if !strings.ContainsAny(line, "#;") && !strings.Contains(line, "//") { // saves the time of the pattern
 		return line
 	}
-	return lineComment.ReplaceAllString(spacedCell.ReplaceAllString(line, "$1;$2"), "")
+	return lineComment.ReplaceAllString(spacedCell.ReplaceAllString(line, "$1;;$2"), "")
 }
 
 // firstCell splits a line without its comment into the first cell and the text after it.
@@ -59,7 +63,7 @@ func (r *blocklistReader) readLines(text string) error {
 		return fmt.Errorf("line %d: a line may have %d KiB; want one address or range in each", i+1, maxLine>>10)
 	}
 	wanted := r.Selected
-	r.Selected, r.selected = input.Selection{}, input.Selection{}
+	r.Selected = input.Selection{}
 	for field, values := range wanted {
 		r.Selected[columnName(field)] = append(r.Selected[columnName(field)], values...)
 	}
@@ -68,7 +72,10 @@ func (r *blocklistReader) readLines(text string) error {
 	})
 	for i, line := range lines {
 		const mostTitles = 5
-		line = strings.TrimSpace(line)
+		hasAllTabs := r.header.separator == '\t' && strings.Count(line, "\t") == len(r.header.names)-1
+		if !hasAllTabs { // otherwise a tab at the start ends an empty cell
+			line = strings.TrimSpace(line)
+		}
 		isTitle := i < firstEntry-1 || i < firstEntry && !likeClient.MatchString(line)
 		switch err := r.readLine(i+1, line); {
 		case err == nil:
@@ -83,33 +90,7 @@ func (r *blocklistReader) readLines(text string) error {
 			r.problems.Add(i+1, err)
 		}
 	}
-	if lacked := parts(r.selected).lacks(r.Selected); lacked != "" {
-		return fmt.Errorf("no line has %s and matches every --select; FIELD=VALUE needs a header with that name", lacked)
-	}
-	return nil
-}
-
-// chooses reports whether --select wants a line with these cells. A value without a field may be in any cell.
-func (r *blocklistReader) chooses(cells []label) bool {
-	valuesOf := func(field string) (values []string) {
-		for _, cell := range cells {
-			if field == "" || cell.field == field {
-				values = append(values, cell.value)
-			}
-		}
-		return values
-	}
-	if !r.Selected.Matches(valuesOf) {
-		return false
-	}
-	for field := range r.Selected {
-		for _, value := range valuesOf(field) {
-			if r.Selected.Has(field, value) && !r.selected.Has(field, value) {
-				r.selected[field] = append(r.selected[field], value)
-			}
-		}
-	}
-	return true
+	return r.checkSelection("FIELD=VALUE needs a header with that name")
 }
 
 func (r *blocklistReader) readLine(number int, line string) error {
@@ -117,73 +98,59 @@ func (r *blocklistReader) readLine(number int, line string) error {
 	switch {
 	case line == "":
 		return nil
+	case r.header.separator == ';' && emptyOrComment.MatchString(line):
+		return errors.New("the ; before the address may end an empty cell or start a comment; " +
+			"write # for a comment, or separate the columns with commas")
 	case alone && r.header.names == nil && len(r.Selected) == 0: // saves the time of the patterns
 		return r.addEntry(line, "")
 	}
-	cell, rest := firstCell(line)
+	cell, _ := firstCell(line)
 	namesStart := startName.MatchString(columnName(cell)) && !likeAddress.MatchString(line)
 	if namesStart || noAddress.MatchString(cell) {
 		r.header.read(line, cell != "")
 		return nil
 	}
-	column, cells := r.header.cells(line)
-	isEntry := strings.ContainsAny(cell, ".:") // and no title
-	if isEntry && !r.chooses(append(cells, label{value: column})) {
-		return nil
+	row := strings.TrimPrefix(line, "ExitAddress ") // Tor's
+	if match := dashedRange.FindStringSubmatch(row); match != nil && likeAddress.MatchString(match[2]) {
+		row = match[1] + "-" + match[2] + match[3]
 	}
-	switch {
-	case cell == "ExitAddress" && rest != "":
-		cell, rest = firstCell(rest)
-	case r.header.names != nil:
-		plain, err := r.header.rewrite(line)
-		if err != nil {
-			return err
+	first, cells := r.header.cells(row)
+	if len(r.Selected) > 0 && strings.ContainsAny(first.value, ".:") { // a title is left to the caller
+		hasExtra := r.header.names != nil && len(cells) >= len(r.header.names)
+		if hasExtra && !strings.ContainsRune(row, r.header.separator) { // its cells have no names to match
+			return fmt.Errorf("want cells separated by %q, as in the header", r.header.separator)
 		}
-		cell, rest = firstCell(plain)
-	}
-	cell, rest = r.joinRange(cell, rest)
-	if withPort, err := netip.ParseAddrPort(cell); err == nil { // as in lists of open proxies
-		cell = withPort.Addr().String()
-		if withPort.Addr().Is4() {
-			// It may be a prefix length too.
-			cells = append(cells, label{field: "aftercolon", value: fmt.Sprint(withPort.Port())})
+		all := append([]label{{value: first.field}}, cells...)
+		if !r.chooses(func(field string) []string { return valuesOf(field, all) }) {
+			return nil
 		}
 	}
-	cell = address.Plain(cell)
-	err := cmp.Or(r.addEntry(cell, " in the first column"), r.checkKey(column), r.checkCells(cells))
+	entry, others, err := r.join(first, cells)
 	if err != nil {
 		return err
 	}
-	addr, bare := bareAddress(cell)
-	if rest != "" && continuesNetwork(addr, bare, rest) {
+	entry = address.Plain(entry)
+	if err := cmp.Or(r.addEntry(entry, " in the first column"), r.checkLabels(first.field, cells)); err != nil {
+		return err
+	}
+	if continuesEntry(entry, others) || shortEnd.MatchString(withoutComment(line)) {
 		return fmt.Errorf("want one address or CIDR range in a line, such as 192.0.2.0/24, or a start and an end "+
 			"with a dash or below the header start,end; give any other address a line of its own; got %.80q", line)
 	}
-	if bare {
-		return r.numbers.add(number, addr, cells)
+	if _, port, found := strings.Cut(first.value, entry+":"); found { // as in lists of open proxies
+		others = append(others, label{field: "aftercolon", value: port}) // it may be a prefix length too
 	}
-	return nil
+	return r.numbers.add(number, entry, others)
 }
 
-// joinRange moves the end of a range into the first cell. Two columns may also be a source and its target, so
-// they must look like a range or follow one, and have no header that says otherwise.
-func (r *blocklistReader) joinRange(cell, rest string) (_, _ string) {
-	if rest == "" && !strings.ContainsAny(cell, "–—") {
-		return cell, rest
+// valuesOf returns the values of a column, or of all columns for "".
+func valuesOf(field string, cells []label) (values []string) {
+	for _, cell := range cells {
+		if field == "" || cell.field == field {
+			values = append(values, cell.value)
+		}
 	}
-	if match := dashedRange.FindStringSubmatch(cell + rest); match != nil && likeAddress.MatchString(match[2]) {
-		return match[1] + "-" + match[2], match[3]
-	}
-	next, after := firstCell(rest)
-	first, ok1 := bareAddress(cell)
-	last, ok2 := bareAddress(next)
-	isPair := ok1 && ok2 && first.Is4() == last.Is4() && !last.Less(first)
-	follows := r.lastEnd.IsValid() && r.lastEnd.Less(first)
-	if isPair && !r.header.hasColumns && (follows || mayEndRange(first, last)) {
-		r.lastEnd = last
-		return cell + "-" + next, after
-	}
-	return cell, rest
+	return values
 }
 
 // bareAddress reads an address without a prefix length.

@@ -76,13 +76,13 @@ type blocklistReader struct {
 	header   listHeader
 	numbers  listNumbers
 
-	selected input.Selection // the values of --select that a chosen line has
+	selected input.Selection // the values of --select that a chosen entry has
 	lastEnd  netip.Addr      // of the latest range in two columns without a header
 }
 
 // readBlocklist returns the entries of a decoded file, sorted and without duplicates.
 func readBlocklist(text string, o Options) (entries, warnings []string, err error) {
-	r := blocklistReader{Options: o, networks: map[netip.Prefix]bool{}, numbers: listNumbers{}}
+	r := blocklistReader{Options: o, networks: map[netip.Prefix]bool{}, numbers: listNumbers{}, selected: input.Selection{}}
 	if jsonStart.MatchString(text) {
 		err = r.readJSON(text)
 	} else {

@@ -1,6 +1,7 @@
 package listfile
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,26 +11,47 @@ import (
 	"github.com/rlserver/rlserver/internal/report/display"
 )
 
-// This file applies --select to the entries of a JSON document.
+// This file applies --select to rows and to the entries of a JSON document.
 
 // parts has the labels of some entries, sorted, by field. The field "" has the keys of the arrays and objects around them.
 type parts input.Selection
 
-// selectEntries fails unless each selected value has an entry, so that a typo does not shorten the list.
+// chooses reports whether --select wants an entry. valuesOf returns the entry's values of a field.
+func (r *blocklistReader) chooses(valuesOf func(field string) []string) bool {
+	if !r.Selected.Matches(valuesOf) {
+		return false
+	}
+	for field := range r.Selected {
+		for _, value := range valuesOf(field) {
+			if r.Selected.Has(field, value) && !r.selected.Has(field, value) {
+				r.selected[field] = append(r.selected[field], value)
+			}
+		}
+	}
+	return true
+}
+
+// checkSelection fails unless each selected value has an entry, so that a typo does not shorten the list.
+func (r *blocklistReader) checkSelection(advice string) error {
+	for _, field := range slices.Sorted(maps.Keys(r.Selected)) {
+		for _, value := range r.Selected[field] {
+			if !r.selected.Has(field, value) {
+				return fmt.Errorf("no entry has %s and matches every --select; %s", partName(field, value), advice)
+			}
+		}
+	}
+	return nil
+}
+
+// selectEntries returns the entries of a JSON document that --select wants.
 func (r *blocklistReader) selectEntries(entries []jsonString) ([]jsonString, error) {
 	all := partsOf(entries, r.Selected)
 	if r.Exempt && len(r.Selected) == 0 && !r.AllowWide && all.divide(entries) {
 		return nil, fmt.Errorf("anyone may be able to rent some of a provider's addresses, so choose a part, "+
 			"or all with --allow-wide:%s", all.describe())
 	}
-	chosen := slices.DeleteFunc(slices.Clone(entries), func(e jsonString) bool { return !r.Selected.Matches(e.labels.get) })
-	if lacked := all.lacks(r.Selected); lacked != "" && len(entries) > 0 {
-		return nil, fmt.Errorf("it has no part %s; it has:%s", lacked, all.describe())
-	}
-	if lacked := partsOf(chosen, r.Selected).lacks(r.Selected); lacked != "" && len(entries) > 0 {
-		return nil, fmt.Errorf("no address of %s matches the other --select; it has:%s", lacked, all.describe())
-	}
-	return chosen, checkNested(chosen, r.Selected)
+	chosen := slices.DeleteFunc(entries, func(e jsonString) bool { return !r.chooses(e.labels.get) })
+	return chosen, cmp.Or(r.checkSelection("it has:"+all.describe()), checkNested(chosen, r.Selected))
 }
 
 // checkNested refuses a key with one within it. The user means the entries that have both, and would get those with either.
@@ -54,10 +76,9 @@ func partsOf(entries []jsonString, selected input.Selection) parts {
 	for _, e := range entries {
 		for l := e.labels; l != nil && !seen[l]; l = l.outer {
 			seen[l] = true
-			all.add("", l.name)
-			for _, v := range l.values {
-				if !v.isScalar || selected[v.field] != nil {
-					all.add(v.field, v.value)
+			for _, v := range slices.Concat(l.values, []label{{value: l.name}}) {
+				if v.value != "" && (!v.isScalar || selected[v.field] != nil) {
+					all[v.field] = append(all[v.field], v.value)
 				}
 			}
 		}
@@ -67,12 +88,6 @@ func partsOf(entries []jsonString, selected input.Selection) parts {
 		all[field] = slices.Compact(values)
 	}
 	return all
-}
-
-func (p parts) add(field, value string) {
-	if value != "" {
-		p[field] = append(p[field], value)
-	}
 }
 
 // divide reports whether some field has several values, and not every entry has them all.
@@ -86,18 +101,6 @@ func (p parts) divide(entries []jsonString) bool {
 		}
 	}
 	return false
-}
-
-// lacks returns the first part of wanted that is not in p, or "".
-func (p parts) lacks(wanted input.Selection) string {
-	for _, field := range slices.Sorted(maps.Keys(wanted)) {
-		for _, value := range wanted[field] {
-			if !input.Selection(p).Has(field, value) {
-				return partName(field, value)
-			}
-		}
-	}
-	return ""
 }
 
 // describe returns a line for each field, after a line break.

@@ -78,20 +78,16 @@ func (o Options) contradicts(l label) bool {
 	return o.sense(l.value) < 0
 }
 
-// checkCells refuses an entry with a cell that speaks against the command, unless --select names that cell.
-func (o Options) checkCells(cells []label) error {
+// checkLabels refuses an entry if the name of its array or column, or a cell beside it, speaks against the command,
+// unless --select names that.
+func (o Options) checkLabels(key string, cells []label) error {
+	if key != "" && o.senseOfKey(key) < 0 && !o.Selected.Has("", key) {
+		return o.contradiction(label{value: key})
+	}
 	for _, l := range cells {
 		if o.contradicts(l) && !o.Selected.Has(l.field, l.value) && !o.Selected.Has("", l.value) {
 			return o.contradiction(l)
 		}
-	}
-	return nil
-}
-
-// checkKey is checkCells for the name of an array or a column with addresses.
-func (o Options) checkKey(key string) error {
-	if key != "" && o.senseOfKey(key) < 0 && !o.Selected.Has("", key) {
-		return o.contradiction(label{value: key})
 	}
 	return nil
 }
@@ -101,7 +97,7 @@ func (o Options) contradiction(l label) error {
 		partName(l.field, l.value), o.Verb(), partName(l.field, "VALUE"))
 }
 
-// checkDocument applies checkKey and checkCells to each array and object around the entries. If a key agrees with
+// checkDocument applies checkLabels to each array and object around the entries. If a key agrees with
 // the command, as in {"deny": [...], "partners": [...]}, the entries outside it need --select too.
 func (r *blocklistReader) checkDocument(entries []jsonString) {
 	agreeing := slices.DeleteFunc(partsOf(entries, nil)[""], func(key string) bool { return r.senseOfKey(key) <= 0 })
@@ -115,7 +111,7 @@ func (r *blocklistReader) checkDocument(entries []jsonString) {
 		}
 		for l := e.labels; l != nil && !seen[l]; l = l.outer {
 			seen[l] = true
-			err = cmp.Or(r.checkKey(l.name), r.checkCells(l.values), err)
+			err = cmp.Or(r.checkLabels(l.name, l.values), err)
 		}
 		if err != nil {
 			r.problems.Add(e.line, err)
