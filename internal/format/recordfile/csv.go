@@ -2,6 +2,7 @@ package recordfile
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -64,9 +65,7 @@ func (o *Options) findHeader(text []byte) (best header) {
 type table struct {
 	header
 
-	columns  []string                      // by position; "" if the column is skipped
-	unnamed  []bool                        // the column has no header, and no value so far
-	watchers []func(text string, line int) // nil for most columns
+	readers []cellReader // by position
 }
 
 // readCSV reads a file that begins with text, which includes the header.
@@ -117,10 +116,8 @@ func (f *File) useHeaders(t *table) error {
 	}
 	seen := map[string]int{}
 	for i, header := range t.cells {
-		column := ""
-		if !isBlank(header) {
-			column = f.useHeader(header, fmt.Sprint("column ", i+1))
-		}
+		reader := f.useHeader(header, fmt.Sprint("column ", i+1))
+		column := reader.column
 		if attr, ok := strings.CutPrefix(column, attrPrefix); ok {
 			probe := policy.RecordChange{Name: clientColumn, Attrs: map[string]string{attr: ""}}
 			if err := probe.Check(); err != nil {
@@ -131,52 +128,38 @@ func (f *File) useHeaders(t *table) error {
 			return fmt.Errorf("columns %d and %d are both %s; remove one", first, i+1, input.QuoteLabel(column))
 		}
 		seen[column] = i + 1
-		t.columns = append(t.columns, column)
-		t.unnamed = append(t.unnamed, isBlank(header))
-		t.watchers = append(t.watchers, f.watcher(strings.TrimSpace(header)))
+		t.readers = append(t.readers, reader)
 	}
 	return f.options.checkHeaders(t.cells)
 }
 
-func isBlank(cell string) bool  { return strings.TrimSpace(cell) == "" }
-func hasValue(cell string) bool { return !isBlank(cell) }
+func hasValue(cell string) bool { return strings.TrimSpace(cell) != "" }
 
 // readCells reads one row. Cells that are missing at its end count as absent, not as empty, so that a
 // line that was cut off removes nothing.
 func (f *File) readCells(t *table, cells []string, line int) error {
-	width := min(len(cells), len(t.columns))
+	width := min(len(cells), len(t.readers))
 	switch {
 	case !slices.ContainsFunc(cells, hasValue):
 		return nil
 	case len(cells) > 1 && slices.Equal(cells, t.cells): // files that were joined repeat the header
 		return nil
-	case slices.ContainsFunc(cells[width:], hasValue), len(cells) == 1 && len(t.columns) > 1:
+	case slices.ContainsFunc(cells[width:], hasValue), len(cells) == 1 && len(t.readers) > 1:
 		return fmt.Errorf("want %d cells separated by %q, as in the header, got %d",
-			len(t.columns), t.separator, len(cells))
+			len(t.readers), t.separator, len(cells))
 	}
 	row := &Change{Line: line}
-	var invalid error
-	for i, column := range t.columns[:width] {
-		if t.unnamed[i] && hasValue(cells[i]) {
-			t.unnamed[i] = false
-			f.notef("column %d has no header and is skipped", i+1)
+	for i, reader := range t.readers[:width] {
+		if reader.watch != nil {
+			reader.watch(strings.TrimSpace(cells[i]), line)
 		}
-		if watch := t.watchers[i]; watch != nil {
-			watch(strings.TrimSpace(cells[i]), line)
-		}
-		if column == "" {
-			continue
-		}
-		text, err := input.CellText(cells[i])
-		if err == nil {
-			err = f.set(row, column, text)
-		}
-		if err != nil && invalid == nil {
-			invalid = fmt.Errorf("%s %w", input.Visible(column), err)
+		if reader.column != "" {
+			text, damage := input.CellText(cells[i])
+			row.check(reader.column, cmp.Or(damage, f.set(row, reader.column, text)))
 		}
 	}
-	if invalid == nil && t.guessed && strings.EqualFold(row.Name, clientColumn) {
-		invalid = errors.New(`the client is "client", so the header is probably missing or names that column otherwise`)
+	if row.invalid == nil && t.guessed && strings.EqualFold(row.Name, clientColumn) {
+		row.invalid = errors.New(`the client is "client", so the header is probably missing or names that column otherwise`)
 	}
-	return f.endRow(row, invalid)
+	return f.endRow(row)
 }

@@ -165,10 +165,9 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-func TestOddNames(t *testing.T) {
+func TestTotalIsNoted(t *testing.T) {
 	_, plan, notes, err := imported(nil, "client\nACME\nacme\nTotal\n", false)
-	if err != nil || plan.Added != 3 || len(notes) != 2 ||
-		!strings.Contains(notes[0], "lines 2 and 3 differ only in case") || !strings.Contains(notes[1], "line 4 looks like a total") {
+	if err != nil || plan.Added != 3 || len(notes) != 1 || !strings.Contains(notes[0], "line 4 looks like a total") {
 		t.Errorf("%d added, %q, %v", plan.Added, notes, err)
 	}
 }

@@ -2,7 +2,6 @@ package recordfile
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
 
@@ -16,44 +15,32 @@ const maxMoves = 10_000
 // different pairs get a count of their own, which is exact.
 type Moves struct {
 	total   int
-	clients map[move]int
+	clients map[string]int // by MoveCount.Text
 }
 
-type move struct{ from, to standing }
-
-// standing is the tier of a client, or the reason why it has none.
-type standing struct {
-	hasRecord bool
-	tier      string
-}
-
-func standingOf(record *policy.Record) standing {
-	if record == nil {
-		return standing{}
-	}
-	return standing{hasRecord: true, tier: record.Tier}
-}
-
-// String quotes a tier, so that it is printable and cannot pass for other words.
-func (s standing) String() string {
+// standing returns the tier of a record, and words for it. They quote a tier, so that it is printable and cannot
+// pass for other words.
+func standing(record *policy.Record) (tier, words string) {
 	switch {
-	case !s.hasRecord:
-		return "no record"
-	case s.tier == "":
-		return "no tier"
+	case record == nil:
+		return "", "no record"
+	case record.Tier == "":
+		return "", "no tier"
 	}
-	return "tier " + strconv.Quote(s.tier)
+	return record.Tier, "tier " + strconv.Quote(record.Tier)
 }
 
 // count adds a client, unless its tier stays. A record that does not exist is nil.
 func (m *Moves) count(before, after *policy.Record) {
-	key := move{standingOf(before), standingOf(after)}
-	if key.from.tier == key.to.tier {
+	oldTier, from := standing(before)
+	newTier, to := standing(after)
+	if oldTier == newTier {
 		return
 	}
+	key := "from " + from + " to " + to
 	m.total++
 	if m.clients == nil {
-		m.clients = map[move]int{}
+		m.clients = map[string]int{}
 	}
 	if m.clients[key] > 0 || len(m.clients) < maxMoves {
 		m.clients[key]++
@@ -68,8 +55,8 @@ type MoveCount struct {
 
 // Largest returns at most n counts, the largest first, and the number of the other clients whose tier changes.
 func (m *Moves) Largest(n int) (counts []MoveCount, others int) {
-	for key, clients := range m.clients {
-		counts = append(counts, MoveCount{clients, fmt.Sprintf("from %s to %s", key.from, key.to)})
+	for text, clients := range m.clients {
+		counts = append(counts, MoveCount{clients, text})
 	}
 	slices.SortFunc(counts, func(a, b MoveCount) int {
 		return cmp.Or(cmp.Compare(b.Clients, a.Clients), cmp.Compare(a.Text, b.Text))

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"unicode"
 
 	"github.com/rlserver/rlserver/internal/base/input"
@@ -50,21 +51,28 @@ func columnOf(header string) string {
 func sameHeader(a, b string) bool { return strings.EqualFold(withoutGaps(a), withoutGaps(b)) }
 
 func withoutGaps(header string) string {
-	return strings.Map(func(c rune) rune {
-		if c == '_' || c == '-' || unicode.IsSpace(c) {
-			return -1
-		}
-		return c
-	}, header)
+	return strings.Join(strings.Fields(input.WithoutSeparators(header)), "")
 }
 
-// useHeader returns columnOf(header), and notes if the column is skipped or an attribute is renamed.
-// place is the text before the header in a note.
-func (f *File) useHeader(header, place string) string {
+// cellReader says what happens to the cells below a header, or to the values of a field.
+type cellReader struct {
+	column string                      // "" if they are not imported
+	watch  func(text string, line int) // nil for most
+}
+
+// useHeader notes if the column is skipped or an attribute is renamed. place is the text before the header in a note.
+func (f *File) useHeader(header, place string) cellReader {
 	header = strings.TrimSpace(header)
 	column := f.options.columnOf(header)
 	attr, isAttr := strings.CutPrefix(column, attrPrefix)
 	switch {
+	case header == "":
+		note := sync.OnceFunc(func() { f.notef("%s has no header and is skipped", place) })
+		return cellReader{watch: func(text string, _ int) {
+			if text != "" {
+				note()
+			}
+		}}
 	case column == anchorColumn:
 		f.anchors.inUTC = utcHeader.MatchString(header)
 	case f.options.headers[column] != "", column == "" && f.options.selectedField(header) != "":
@@ -74,24 +82,24 @@ func (f *File) useHeader(header, place string) string {
 	case column == "":
 		f.notef("%s %s is skipped%s", place, input.QuoteLabel(header), suggestion(header))
 	}
-	return column
+	return cellReader{column, f.watcher(header)}
 }
 
 func suggestion(header string) string {
-	near := input.Nearest(withoutGaps(header), fixedColumns[:]...)
-	words := strings.FieldsFunc(header, func(c rune) bool { return !unicode.IsLetter(c) })
-	if near == "" && len(words) > 1 {
-		switch input.Nearest(words[0], "attr", "attribute", clientColumn) {
-		case "attr", "attribute":
-			near = attrPrefix + "NAME"
-		case clientColumn:
-			near = clientColumn
-		}
+	if near := input.Nearest(withoutGaps(header), fixedColumns[:]...); near != "" {
+		return "; did you mean " + near + "?"
 	}
-	if near == "" {
-		return ""
+	if strings.HasPrefix(strings.ToLower(header), "attr") {
+		return "; did you mean attr.NAME?"
 	}
-	return "; did you mean " + near + "?"
+	return ""
+}
+
+// check remembers the first error in the cells of a row.
+func (c *Change) check(column string, err error) {
+	if err != nil && c.invalid == nil {
+		c.invalid = fmt.Errorf("%s %w", input.Visible(column), err)
+	}
 }
 
 // set stores the text of a cell in a row.
@@ -102,6 +110,9 @@ func (f *File) set(row *Change, column, text string) error {
 	switch column {
 	case clientColumn:
 		row.Name = text
+		if slices.Contains([]string{"total", "grand total", "sum"}, strings.ToLower(text)) {
+			f.notef("line %d looks like a total, and is read as a client", row.Line)
+		}
 	case tierColumn:
 		row.Tier = new(text)
 	case anchorColumn:

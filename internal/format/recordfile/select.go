@@ -75,7 +75,7 @@ func (f *File) watcher(header string) func(text string, line int) {
 }
 
 // endRow keeps a row that --select wants, or returns why it is invalid. The errors of other rows do not matter.
-func (f *File) endRow(row *Change, invalid error) error {
+func (f *File) endRow(row *Change) error {
 	s := &f.filter
 	wanted := f.options.selected.Matches(func(field string) []string { return s.row[field] })
 	clear(s.row)
@@ -83,8 +83,8 @@ func (f *File) endRow(row *Change, invalid error) error {
 	case !wanted:
 		s.leftOut.add(&Change{RecordChange: policy.RecordChange{Name: row.Name}})
 		return nil
-	case invalid != nil:
-		return invalid
+	case row.invalid != nil:
+		return row.invalid
 	}
 	return f.add(row)
 }
