@@ -79,6 +79,15 @@ func (h *listHeader) read(line string, isRow bool) {
 	}
 }
 
+// needsTabs reports whether a tab at the start of a row ends an empty cell, as below ipv4 and ipv6, and is no indent.
+func (h *listHeader) needsTabs(line string) bool {
+	if h.separator != '\t' || strings.Count(line, "\t") != len(h.names)-1 {
+		return false
+	}
+	second := columnName(h.names[1])
+	return !lengthName.MatchString(second) && !endName.MatchString(second) && !actionName.MatchString(second)
+}
+
 func separatorOf(line string) rune {
 	if i := strings.IndexAny(line, separators); i >= 0 {
 		return rune(line[i])
@@ -147,7 +156,8 @@ func (r *blocklistReader) join(first label, cells []label) (entry string, others
 		case isLength && isNumber:
 			entry += "/" + strconv.Itoa(length)
 		case isLength:
-			return "", nil, fmt.Errorf("want a prefix length such as 24 in the column %s, got %.80q", cell.field, cell.value)
+			return "", nil, fmt.Errorf("want a prefix length such as 24 in the column %s, got %.80q",
+				cell.field, cell.value)
 		case isEnd, bare && i == 0 && r.endsRange(addr, cell.value):
 			entry += "-" + cell.value
 		case ignoredName.MatchString(cell.field), lengthName.MatchString(cell.field) && strings.Contains(entry, "-"):

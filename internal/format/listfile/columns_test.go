@@ -46,6 +46,7 @@ func TestColumnsAfterAnAddress(t *testing.T) {
 		{text: "IP Address;Reason;Prefix Length\n2001:db8::;\"a;b\";32", want: "2001:db8::/32"},
 		{text: "# network\tcidr\n198.51.100.9\t/24", want: "198.51.100.0/24"},
 		{text: `"ip","note","mask"` + "\n" + `"198.51.100.0","ticket #5","24"`, want: "198.51.100.0/24"},
+		{text: "ip\tprefix\tnote\n\t198.51.100.0\t24", want: "198.51.100.0/24"},
 		{text: "ip mask\n198.51.100.0 24", want: "198.51.100.0/24"},
 		{text: "# IP\tnumber of (black)lists\n45.0.0.0\t8\n198.51.100.0\t24", want: "45.0.0.0 198.51.100.0"},
 		{text: "# ip reason\n198.51.100.0 failed 24 times", want: "198.51.100.0"},

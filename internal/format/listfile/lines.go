@@ -30,7 +30,8 @@ var (
 	// likeClient matches the name of a client or a host, which someone may expect the list to block.
 	likeClient = regexp.MustCompile(`^[a-z\d.@-]+$`)
 	// dashedRange matches the two ends of a range with a mark between them, and the rest of the line.
-	dashedRange = regexp.MustCompile(`^([\s,;|"']*[[:xdigit:].:]+)(?:\s*[-–—]\s*|\s+(?i:to)\s+)([[:xdigit:].:]+)($|[\s,;|"'].*)`)
+	dashedRange = regexp.MustCompile(`^([\s,;|"']*[[:xdigit:].:]+)` +
+		`(?:\s*[-–—]\s*|\s+(?i:to)\s+)([[:xdigit:].:]+)($|[\s,;|"'].*)`)
 )
 
 func withoutComment(line string) string {
@@ -72,8 +73,7 @@ func (r *blocklistReader) readLines(text string) error {
 	})
 	for i, line := range lines {
 		const mostTitles = 5
-		hasAllTabs := r.header.separator == '\t' && strings.Count(line, "\t") == len(r.header.names)-1
-		if !hasAllTabs { // otherwise a tab at the start ends an empty cell
+		if !r.header.needsTabs(line) {
 			line = strings.TrimSpace(line)
 		}
 		isTitle := i < firstEntry-1 || i < firstEntry && !likeClient.MatchString(line)

@@ -82,7 +82,9 @@ type blocklistReader struct {
 
 // readBlocklist returns the entries of a decoded file, sorted and without duplicates.
 func readBlocklist(text string, o Options) (entries, warnings []string, err error) {
-	r := blocklistReader{Options: o, networks: map[netip.Prefix]bool{}, numbers: listNumbers{}, selected: input.Selection{}}
+	r := blocklistReader{
+		Options: o, networks: map[netip.Prefix]bool{}, numbers: listNumbers{}, selected: input.Selection{},
+	}
 	if jsonStart.MatchString(text) {
 		err = r.readJSON(text)
 	} else {

@@ -159,7 +159,8 @@ func (f *File) readCells(t *table, cells []string, line int) error {
 		}
 	}
 	if row.invalid == nil && t.guessed && strings.EqualFold(row.Name, clientColumn) {
-		row.invalid = errors.New(`the client is "client", so the header is probably missing or names that column otherwise`)
+		row.invalid = errors.New(`the client is "client", so the header is probably missing ` +
+			"or names that column otherwise")
 	}
 	return f.endRow(row)
 }
