@@ -72,9 +72,10 @@ func (q *Request) MarkSecrets(key []byte) []byte {
 	return Marked(key, names)
 }
 
-// MarkRecordKey returns key with a mark on its client if that is the API key of a record.
-func (v *View) MarkRecordKey(key []byte) []byte {
-	if record, _ := v.records.ofKeyAsClient(perValueOf(key, attrClient)); record == nil {
+// MarkKeyAsClient returns a stored key with a mark on its client if that is a bearer token or the API key of a record.
+func (v *View) MarkKeyAsClient(key []byte) []byte {
+	client := perValueOf(key, attrClient)
+	if record, _ := v.records.ofKeyAsClient(client); record == nil && !bytes.HasPrefix(client, []byte("Bearer ")) {
 		return key
 	}
 	return Marked(key, []string{attrClient})

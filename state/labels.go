@@ -189,8 +189,8 @@ func (s *Store) noteSecrets(slot uint16, records []Record) {
 	}
 }
 
-// LabelSecrets moves the buckets with secrets that have arrived from the disk or from another node. A client that is
-// the API key of a record counts as a secret. The conditions for a call are those of FollowPlans.
+// LabelSecrets moves the buckets with secrets that have arrived from the disk or from another node. The conditions
+// for a call are those of FollowPlans.
 func (s *Store) LabelSecrets(clock func() int64, serves func(slot uint16) bool) {
 	var slice yield.Slice
 	s.labels.unchecked.each(func(slot uint16) {
@@ -201,7 +201,7 @@ func (s *Store) LabelSecrets(clock func() int64, serves func(slot uint16) bool) 
 		var keys [][]byte
 		s.slots[slot].walkAll(slice.Check, func(_ uint64, e *entry) {
 			bucket := e.kind().bucketKey(e.key())
-			if key := view.MarkRecordKey(bucket); !bytes.Equal(policy.Labeled(key, slot), bucket) {
+			if key := view.MarkKeyAsClient(bucket); !bytes.Equal(policy.Labeled(key, slot), bucket) {
 				keys = append(keys, bytes.Clone(key))
 			}
 		})

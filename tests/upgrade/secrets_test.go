@@ -20,7 +20,10 @@ func testSecrets(t *testing.T, from, to release) {
 	harness.SetSecretWays(t, first.Node, c.nodes[1].Node, c.nodes[2].Node)
 	first.Do(t, "RL.CLIENT.SET acme APIKEY canary-acme")
 	first.Do(t, "RL.CHECK canary-acme TIER header")
-	first.Do(t, "RL.CHECK app TIER token ATTR token canary-idle COST 7") // no request names it again
+	first.Do(t, "RL.CHECK app TIER token ATTR token canary-idle COST 7") // no request names these two again
+	idle := harness.SecretWays()[1]
+	idle.Secret = "canary-idle"
+	idle.Send(t, first.web, first.Server)
 
 	used := 0
 	useAll := func(n *node) {
