@@ -86,3 +86,19 @@ func TestLabelAddsBothCounts(t *testing.T) {
 	}
 	checkStore(t, s)
 }
+
+func TestRestoredKeyAsClientGetsItsLabel(t *testing.T) {
+	plain, _ := secretAsks("client")
+	plain.Key, plain.Slot = []byte("\x01p\x01\x06client\x0dBearer canary"), Slot([]byte("Bearer canary"))
+	s, old := newStore(t), newStore(t)
+	decideAll(t, old, take(4), start, plain)
+	old.Records(plain.Slot, start, func(_ int64, records []Record) {
+		if _, err := s.Restore(plain.Slot, records[len(records)-1], start, RestoreOptions{}); err != nil {
+			t.Fatal(err)
+		}
+	})
+	s.LabelSecrets(func() int64 { return start }, func(uint16) bool { return true })
+	if _, out := decideAll(t, s, take(1), start, plain); out[0].Remaining != 5 || hasCanary(s, plain.Slot, start) {
+		t.Errorf("got %+v, want 5 remaining under the label", out[0])
+	}
+}

@@ -25,6 +25,7 @@ const (
 // The bucket's kept counts are restored in the same way, so an undo keeps the restore.
 func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (outcome RestoreOutcome, err error) {
 	r = *s.asStored(slot, &r, now)
+	defer s.labels.unchecked.add(slot) // its client may be the API key of a record
 	at := s.locateRecord(slot, &r)
 	if !kinds[at.kind].backup {
 		return RestoreRefilled, nil
