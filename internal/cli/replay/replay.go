@@ -14,6 +14,7 @@ import (
 	"github.com/rlserver/rlserver/internal/format/accesslog"
 	"github.com/rlserver/rlserver/internal/request/apikey"
 	"github.com/rlserver/rlserver/internal/request/httprate"
+	"github.com/rlserver/rlserver/internal/request/label"
 	"github.com/rlserver/rlserver/policy"
 )
 
@@ -128,7 +129,7 @@ func (r *replay) decide(e *accesslog.Entry) error {
 		r.clients[string(about.Client)] = c
 	}
 	c.requests++
-	r.endpoints.add(about.Endpoint)
+	r.endpoints.add(label.Replace([]byte("endpoint"), about.Endpoint, label.Stem))
 	if r.candidates != nil {
 		r.candidates.add(c, e.Time)
 	}

@@ -183,3 +183,8 @@ func TestCountersAreBounded(t *testing.T) {
 		t.Errorf("got %d texts, a count of %d, and %d steps", len(texts.counts), *texts.counts["often"], len(times.counts))
 	}
 }
+
+func TestBusiestEndpointsHaveNoTokens(t *testing.T) {
+	r := run(t, line(0, 1, "GET /h/canary-7f3K9xQ2zz"))
+	expect(t, r.BusiestEndpoints, []Endpoint{{"GET /h/sha256:c08ffb6b92ba", 1}})
+}
