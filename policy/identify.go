@@ -8,6 +8,7 @@ import (
 	"github.com/rlserver/rlserver/internal/base/calendar"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/internal/request/apikey"
+	"github.com/rlserver/rlserver/internal/request/label"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -138,7 +139,11 @@ func (v *View) Personalize(bucket *Ask, rule *Rule, req *Request) (granted int64
 		return 0
 	}
 	bucket.Spec, _ = v.records.anchoredSpec(rule, req.Client)
-	if g, ok := v.records.grant(rule, req.Client); ok {
+	g, ok := v.records.grant(rule, req.Client)
+	if !ok && slices.Contains(req.Secrets, attrClient) {
+		g, ok = v.records.grant(rule, label.OfClient(req.Client))
+	}
+	if ok {
 		granted = g.unitsAt(bucket.Spec, req.Now)
 		bucket.Spec.Limit += granted
 		bucket.Spec = bucket.Spec.WithOverage(rule.Overage)

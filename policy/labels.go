@@ -72,6 +72,13 @@ func (q *Request) MarkSecrets(key []byte) []byte {
 	return Marked(key, names)
 }
 
+// NoteLabel says that the client of req is a secret if its label has a record or a grant. It costs a hash.
+func (v *View) NoteLabel(req *Request) {
+	if name := label.OfClient(req.Client); v.records.named(name) != nil || v.records.Grants(string(name)) != nil {
+		req.Secrets = append(slices.Clip(req.Secrets), attrClient)
+	}
+}
+
 // MarkKeyAsClient returns a stored key with a mark on its client if that is a bearer token or the API key of a record.
 func (v *View) MarkKeyAsClient(key []byte) []byte {
 	client := perValueOf(key, attrClient)

@@ -54,7 +54,7 @@ func (q *inquiry) mayHave(field, value string) bool {
 
 // guessesOfAlias returns the buckets that an alias may select as a key of RL.ALLOW or as a client.
 func (q *inquiry) guessesOfAlias(alias string) []bucketname.Name {
-	if !q.mayHave("client", alias) {
+	if !q.mayHave("client", alias) || shownSecret(alias) == q.client() { // the client's own rows have these buckets
 		return nil
 	}
 	names := []bucketname.Name{{Bucket: alias}}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/internal/request/label"
@@ -67,6 +68,24 @@ func (q *inquiry) noticeMarks(ctx context.Context) (noticed bool) {
 		}
 	}
 	return noticed
+}
+
+// grantedName returns the first of a word and its labels that has a record or a grant, or "".
+func grantedName(view *policy.View, word string) string {
+	for _, name := range append([]string{word}, clientLabels(word)...) {
+		if _, hasRecord := view.Records().Get(name); hasRecord || view.Records().Grants(name) != nil {
+			return name
+		}
+	}
+	return ""
+}
+
+// Grantee returns the name under which a client's grant is stored, which is the label of a secret.
+func (c *Core) Grantee(ctx context.Context, caller Caller, client string) string {
+	if name := grantedName(c.View(), client); name != "" {
+		return name
+	}
+	return c.byLabel(ctx, caller, Question{Subject: adminapi.Subject{Client: client}}).Subject.Client
 }
 
 // byLabel returns the question with a label in place of a typed secret, if buckets have that label as their client.

@@ -5,8 +5,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/tests/harness"
@@ -116,6 +118,47 @@ func TestNoBucketHasASecret(t *testing.T) {
 			for _, at := range regexp.MustCompile(`canary-`).FindAllStringIndex(text, 3) {
 				t.Errorf("%s: a secret is shown: %q", surface, text[max(0, at[0]-100):min(at[1]+10, len(text))])
 			}
+		}
+	})
+}
+
+// An operator knows a client by its label, and the customer by its API key. A grant or a plan for either applies to
+// the requests and to the bill, and stores no secret.
+func TestGrantsAndPlansFollowALabel(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		nodes := harness.BalancedNodes(t, harness.ProxyFlags()...)
+		harness.SetSecretWays(t, nodes...)
+		node, web, way := nodes[0], servertest.HTTPClient(t), harness.SecretWays()[0]
+		expect := func(got, want string) {
+			t.Helper()
+			if !strings.Contains(strings.Join(strings.Fields(got), " "), want) {
+				t.Errorf("got %s, want %q", got, want)
+			}
+		}
+		run := func(args ...string) string {
+			return harness.Run(t, append(args, "--url", "http://"+node.AdminAddr)...).Stdout
+		}
+		way.Passes(t, web, node.Server)
+		label := labelPattern.FindString(run("usage", way.Name))
+		for i, name := range []string{label, way.Secret} {
+			run("grant", name, strconv.Itoa(3*(i+1)), "--policy", way.Name)
+			time.Sleep(2 * time.Second) // simulated; the cached denial ends
+			if got := way.Passes(t, web, node.Server); got != 3 {
+				t.Errorf("%d requests passed after the grant for %s, want 3", got, name)
+			}
+		}
+		expect(run("usage", way.Name), label+" header 16 16 100%")
+		expect(node.Do(t, "RL.USAGE "+way.Secret+" TIER header"), "limit :16 used :16")
+		_, page := servertest.HTTPGet(t, "http://"+node.AdminAddr+"/?tier=header&client="+way.Secret, "", "")
+		expect(page, `name="granted" value="6"`)
+		if history := run("history"); strings.Contains(history, way.Secret) {
+			t.Errorf("the history has the secret: %s", history)
+		}
+
+		run("clients", "set", label, "--tier", way.Name)
+		expect(node.Do(t, "RL.USAGE "+way.Secret), "limit :16 used :16")
+		if text := run("explain", way.Secret); strings.Count(text, "of 16") != 1 || strings.Contains(text, "of 10") {
+			t.Errorf("want the bucket once, with its grant: %s", text)
 		}
 	})
 }
