@@ -91,6 +91,10 @@ func (v *View) MarkKeyAsClient(key []byte) []byte {
 // followLabel lets a record or a policy name a secret client by its label, which is all that an operator sees of it.
 // It returns the record, if there is one.
 func (v *View) followLabel(req *Request) packedRecord {
+	if v.records.Grants(string(req.Client)) != nil { // the bill needs the name that the grant has
+		req.forgetSecretClient()
+		return nil
+	}
 	byLabel := *req
 	byLabel.Client = label.OfClient(req.Client)
 	if record := v.records.named(byLabel.Client); record != nil {
@@ -105,7 +109,7 @@ func (v *View) followLabel(req *Request) packedRecord {
 	return nil
 }
 
-// forgetSecretClient says that the client is the name of a record.
+// forgetSecretClient says that the client is a name that an operator has stored.
 func (q *Request) forgetSecretClient() {
 	if i := slices.Index(q.Secrets, attrClient); i >= 0 {
 		q.Secrets = slices.Concat(q.Secrets[:i], q.Secrets[i+1:]) // copies of q keep theirs

@@ -100,7 +100,7 @@ func shellWords(t *testing.T, text string) []string {
 // Whatever top lists can be pasted into a shell after explain and reset, however a visitor is named.
 func TestEachRowOfTopCanBeReleased(t *testing.T) {
 	o := newOperator(t,
-		"api TIER api LIMIT 1 WINDOW 1d",
+		"api TIER api LIMIT 1 WINDOW 23h", // a quota needs its policy too
 		"login TIER login PER address LIMIT 1 WINDOW 1d PENALTY 1h",
 		"pair TIER pair PER client,user LIMIT 1 WINDOW 1d",
 		"all TIER all PER - LIMIT 1 WINDOW 1d")

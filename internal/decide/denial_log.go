@@ -1,11 +1,15 @@
 package decide
 
-import "github.com/rlserver/rlserver/internal/report/denylog"
+import (
+	"github.com/rlserver/rlserver/internal/report/denylog"
+	"github.com/rlserver/rlserver/internal/request/label"
+)
 
 // requester is the client of a check, for Config.DenialLog.
 type requester struct {
-	name  []byte
-	known bool // it has a record
+	name   []byte
+	known  bool // it has a record
+	secret bool // the log has its label, which is all that an operator sees
 }
 
 // logDenials logs each policy that denies k. The node that answers a request does so, because no owner
@@ -27,6 +31,9 @@ func (e *Engine) logDenials(k *check, source Source, now int64) {
 
 func (e *Engine) logDenial(who requester, policy string, source Source, now int64) {
 	if log := e.cfg.DenialLog; log != nil {
+		if who.secret {
+			who.name = label.OfClient(who.name)
+		}
 		caller := denylog.Caller{ID: denylog.IDOf(who.name), Known: who.known}
 		log.Add(caller, denylog.Cause{Policy: policy, Fallback: source == SourceFallback}, now)
 	}
@@ -34,5 +41,5 @@ func (e *Engine) logDenial(who requester, policy string, source Source, now int6
 
 // LogDenial logs that the rules of a domain, named as envoy:DOMAIN, have denied a caller.
 func (e *Engine) LogDenial(name []byte, known bool, domain string, source Source) {
-	e.logDenial(requester{name, known}, domain, source, e.cfg.Clock())
+	e.logDenial(requester{name: name, known: known}, domain, source, e.cfg.Clock())
 }

@@ -69,7 +69,8 @@ func TestPlanChangeAndGrant(t *testing.T) {
 
 		c.Advance(2 * oneDay)
 		c.Expect(node, "RL.CHECK "+client, `[1 10 9 0 2678400000 "free" 2 10 `)
-		c.Expect(1, "RL.RESET x POLICY * APIKEY k1", "1")
+		c.Expect(1, "RL.RESET x POLICY * APIKEY k1", "0")
+		c.Expect(1, "RL.RESET x POLICY free APIKEY k1", "1")
 		c.Expect(node, "RL.CHECK "+client+" COST 0", `[1 10 10 `)
 	}
 }

@@ -84,7 +84,7 @@ func TestAddressCountsAsAnAttribute(t *testing.T) {
 // although the client as it was sent has another slot.
 func TestAddressOnEveryNode(t *testing.T) {
 	cluster := memcluster.New(t, memcluster.Options{Members: 3, Clock: &memcluster.ManualClock{}})
-	cluster.Nodes[0].MustSend("RL.POLICY.SET all LIMIT 10 WINDOW 1d")
+	cluster.Nodes[0].MustSend("RL.POLICY.SET all LIMIT 10 WINDOW 23h")
 	for i, node := range cluster.Nodes {
 		for _, c := range []struct{ command, want string }{
 			{"RL.CHECK %s ADDRESS %[1]s COST 4", "[1 10 6 "},

@@ -48,6 +48,8 @@ func (c *Core) RecordReset(caller Caller, client string, refilled []bucketname.S
 	a := c.begin(caller, Reset)
 	a.routine = !slices.ContainsFunc(refilled, func(s bucketname.State) bool { return s.IsQuota() })
 	switch view := c.View(); {
+	case slices.ContainsFunc(refilled, func(s bucketname.State) bool { return clientOf(view, s.Name) == shownSecret(client) }):
+		a.add("client", shownSecret(client))
 	case client != "":
 		a.add("client", display.Readable(withoutKeys(view, client)))
 	case len(refilled) == 1 && refilled[0].Name.Policy == "":

@@ -41,7 +41,7 @@ func (q *inquiry) deniedAs() (ids []denylog.ID) {
 	if q.kind != kindClient && q.kind != kindAddress && q.kind != kindKey {
 		return nil
 	}
-	for _, name := range append([]string{q.name, q.client()}, q.aliases...) {
+	for _, name := range append([]string{q.name, q.client(), shownSecret(q.name)}, q.aliases...) {
 		if name != "" && q.caller.Sees(name) {
 			ids = append(ids, denylog.IDOf([]byte(name)))
 		}

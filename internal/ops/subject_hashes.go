@@ -32,7 +32,7 @@ func (q *inquiry) findAliases() (aliases []string) {
 			aliases = append(aliases, httprate.Hash(word))
 		}
 		if word != "" {
-			aliases = append(aliases, word, envoyconfig.ShownValue("api_key", word), shownSecret("Bearer "+word))
+			aliases = append(aliases, word, envoyconfig.ShownValue("api_key", word), bearerLabel(word))
 		}
 	}
 	record, _ := q.view.Records().Get(q.word)

@@ -15,10 +15,11 @@ import (
 
 // This file leads from a typed secret to the buckets and blocks that have its label.
 
-// clientLabels returns the labels that a secret may have as a client. A header's scheme changes the slot in a label.
-func clientLabels(secret string) []string {
-	return []string{shownSecret(secret), shownSecret("Bearer " + secret)}
-}
+// bearerLabel returns the label of a client from the header Authorization, whose scheme changes the slot.
+func bearerLabel(secret string) string { return shownSecret("Bearer " + secret) }
+
+// clientLabels returns the labels that a secret may have as a client.
+func clientLabels(secret string) []string { return []string{shownSecret(secret), bearerLabel(secret)} }
 
 // namedLabel returns the label of a word if a record or a block has that as its name, and otherwise "".
 func namedLabel(view *policy.View, word string) string {
@@ -38,7 +39,7 @@ func hasHashOf(text, word string) bool {
 
 // noticeSecret treats the typed word as a secret if a bucket has turned out to count it as one.
 func (q *inquiry) noticeSecret() {
-	hasHash := func(r foundRow) bool { return hasHashOf(r.Name.Bucket, q.word) }
+	hasHash := func(r foundRow) bool { return !r.Unknown && hasHashOf(r.Name.Bucket, q.word) }
 	if q.secret == "" && !hasHashOf(q.word, q.word) && slices.ContainsFunc(q.rows, hasHash) {
 		q.secret = q.word
 	}
@@ -70,18 +71,19 @@ func (q *inquiry) noticeMarks(ctx context.Context) (noticed bool) {
 	return noticed
 }
 
-// grantedName returns the first of a word and its labels that has a record or a grant, or "".
+// grantedName returns the first of a word and its labels that has a record, a grant or an override, or "".
 func grantedName(view *policy.View, word string) string {
 	for _, name := range append([]string{word}, clientLabels(word)...) {
-		if _, hasRecord := view.Records().Get(name); hasRecord || view.Records().Grants(name) != nil {
+		_, hasRecord := view.Records().Get(name)
+		if hasRecord || view.Records().Grants(name) != nil || view.Get(overridePrefix+name) != nil {
 			return name
 		}
 	}
 	return ""
 }
 
-// Grantee returns the name under which a client's grant is stored, which is the label of a secret.
-func (c *Core) Grantee(ctx context.Context, caller Caller, client string) string {
+// StoredName returns the name under which a client's grant or own limit is stored, which is the label of a secret.
+func (c *Core) StoredName(ctx context.Context, caller Caller, client string) string {
 	if name := grantedName(c.View(), client); name != "" {
 		return name
 	}
@@ -101,7 +103,7 @@ func (c *Core) byLabel(ctx context.Context, caller Caller, question Question) Qu
 		return question // the caller meets the same error, or needs no owner
 	}
 	for _, row := range q.rows {
-		if client := clientOf(q.view, row.Name); slices.Contains(clientLabels(word), client) {
+		if client := clientOf(q.view, row.Name); row.used() && slices.Contains(clientLabels(word), client) {
 			question.APIKey, question.Subject.Client = "", client
 		}
 	}

@@ -103,7 +103,8 @@ func TestTighterGeneralLimitIsShownEverywhere(t *testing.T) {
 		expectOutput(t, all[1], "policies list", 0, advice)
 		expectOutput(t, all[1], "explain ada --tier pro --address 192.0.2.1", 0,
 			"These policies apply together: pro, per-ip.", "The policy pro replaces anonymous.")
-		if status, page := servertest.HTTPGet(t, "http://"+all[1].AdminAddr+"/", "", ""); status != http.StatusOK || !strings.Contains(page, advice) {
+		status, page := servertest.HTTPGet(t, "http://"+all[1].AdminAddr+"/", "", "")
+		if status != http.StatusOK || !strings.Contains(page, "add <code>scope: per-ip</code> to per-ip") {
 			t.Errorf("the page lacks the advice: %s", page)
 		}
 	})

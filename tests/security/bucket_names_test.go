@@ -2,11 +2,14 @@ package security_test
 
 import (
 	"cmp"
+	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -84,7 +87,12 @@ func TestNoBucketHasASecret(t *testing.T) {
 
 		header := harness.SecretWays()[0]
 		label := labelPattern.FindString(run("sha256:", "explain", header.Secret))
+		run("DENIED", "explain", label)
 		run("Buckets reset: 1.", "reset", label, "--policy", header.Name)
+		servertest.Eventually(t, "no node repeats the denial", func() bool { return header.Send(t, web, nodes[0].Server) })
+		servertest.ExpectPut(t, "http://"+nodes[0].AdminAddr+"/admin/policies/"+header.Secret,
+			`{"limit": 1000, "window": "1s"}`, http.StatusCreated, label)
+		do("RL.RESET "+header.Secret+" POLICY header", ":1")
 		for _, name := range []string{label, header.Secret} {
 			header.Send(t, web, nodes[0].Server)
 			run(label, "block", name)
@@ -160,5 +168,27 @@ func TestGrantsAndPlansFollowALabel(t *testing.T) {
 		if text := run("explain", way.Secret); strings.Count(text, "of 16") != 1 || strings.Contains(text, "of 10") {
 			t.Errorf("want the bucket once, with its grant: %s", text)
 		}
+	})
+}
+
+// An ordinary name stays one while the owners of the buckets that its labels would have do not answer.
+func TestNameIsNoSecretInAnOutage(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		nodes := harness.BalancedNodes(t)
+		leader, others := harness.WaitLeader(t, nodes...)
+		leader.Do(t, "RL.POLICY.SET quota LIMIT 10 WINDOW 1y ALGO fixed-window")
+		leader.Do(t, "RL.POLICY.SET tokens PER token LIMIT 10 WINDOW 1m")
+		others[0].Kill(t)
+		var blocks sync.WaitGroup
+		for i := range 12 {
+			blocks.Go(func() {
+				name := fmt.Sprint("mallory-", i)
+				got := harness.Run(t, "block", name, "--url", "http://"+leader.AdminAddr)
+				if !strings.Contains(got.Stdout, name) || !strings.HasPrefix(leader.Do(t, "RL.POLICY.GET block:"+name), "[name") {
+					t.Errorf("block %s: %+v", name, got)
+				}
+			})
+		}
+		blocks.Wait()
 	})
 }

@@ -61,7 +61,7 @@ func (h *listHeader) read(line string, isRow bool) {
 	if !isRow {
 		line = strings.TrimLeft(line, "#/; \t")
 	}
-	if first, _ := firstCell(line); !isRow && !noAddress.MatchString(first) {
+	if !isRow && !noAddress.MatchString(firstCell(line)) {
 		return
 	}
 	next := listHeader{separator: separatorOf(line)}

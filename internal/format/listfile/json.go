@@ -214,7 +214,7 @@ func (j *jsonList) addString(s jsonString) {
 }
 
 func beginsWithAddress(text string) bool {
-	cell, _ := firstCell(text[:min(len(text), maxLine)])
+	cell := firstCell(text[:min(len(text), maxLine)])
 	_, isNetwork := address.ParseRange(address.Plain(cell))
 	return isNetwork
 }

@@ -41,11 +41,10 @@ func withoutComment(line string) string {
 	return lineComment.ReplaceAllString(spacedCell.ReplaceAllString(line, "$1;;$2"), "")
 }
 
-// firstCell splits a line without its comment into the first cell and the text after it.
-func firstCell(line string) (cell, rest string) {
+// firstCell returns the first cell of a line without its comment.
+func firstCell(line string) string {
 	line = strings.TrimLeftFunc(withoutComment(line), isListSeparator)
-	end := strings.IndexFunc(line+" ", isListSeparator)
-	return line[:end], line[end:]
+	return line[:strings.IndexFunc(line+" ", isListSeparator)]
 }
 
 // The bounds of a list of lines.
@@ -104,7 +103,7 @@ func (r *blocklistReader) readLine(number int, line string) error {
 	case alone && r.header.names == nil && len(r.Selected) == 0: // saves the time of the patterns
 		return r.addEntry(line, "")
 	}
-	cell, _ := firstCell(line)
+	cell := firstCell(line)
 	namesStart := startName.MatchString(columnName(cell)) && !likeAddress.MatchString(line)
 	if namesStart || noAddress.MatchString(cell) {
 		r.header.read(line, cell != "")
