@@ -37,9 +37,12 @@ func hasHashOf(text, word string) bool {
 	return has(word) || has(strings.ToLower(word))
 }
 
+// stored reports whether the bucket of a row with a label surely exists.
+func (r *foundRow) stored() bool { return r.used() && !r.Presumed }
+
 // noticeSecret treats the typed word as a secret if a bucket has turned out to count it as one.
 func (q *inquiry) noticeSecret() {
-	hasHash := func(r foundRow) bool { return !r.Unknown && hasHashOf(r.Name.Bucket, q.word) }
+	hasHash := func(r foundRow) bool { return !r.Unknown && !r.Presumed && hasHashOf(r.Name.Bucket, q.word) }
 	if q.secret == "" && !hasHashOf(q.word, q.word) && slices.ContainsFunc(q.rows, hasHash) {
 		q.secret = q.word
 	}
@@ -64,7 +67,7 @@ func (q *inquiry) noticeMarks(ctx context.Context) (noticed bool) {
 	}
 	states, _ := q.inspect(ctx, names) // a state with an error is not used
 	for i, state := range states {
-		if (&foundRow{State: state}).used() {
+		if (&foundRow{State: state}).stored() {
 			q.about.Secrets, noticed = append(q.about.Secrets, fields[i]), true
 		}
 	}
@@ -103,7 +106,7 @@ func (c *Core) byLabel(ctx context.Context, caller Caller, question Question) Qu
 		return question // the caller meets the same error, or needs no owner
 	}
 	for _, row := range q.rows {
-		if client := clientOf(q.view, row.Name); row.used() && slices.Contains(clientLabels(word), client) {
+		if client := clientOf(q.view, row.Name); row.stored() && slices.Contains(clientLabels(word), client) {
 			question.APIKey, question.Subject.Client = "", client
 		}
 	}

@@ -150,7 +150,7 @@ func TestGrantsAndPlansFollowALabel(t *testing.T) {
 		label := labelPattern.FindString(run("usage", way.Name))
 		for i, name := range []string{label, way.Secret} {
 			run("grant", name, strconv.Itoa(3*(i+1)), "--policy", way.Name)
-			time.Sleep(2 * time.Second) // simulated; the cached denial ends
+			<-time.After(2 * time.Second) // simulated; the cached denial ends
 			if got := way.Passes(t, web, node.Server); got != 3 {
 				t.Errorf("%d requests passed after the grant for %s, want 3", got, name)
 			}
@@ -190,5 +190,26 @@ func TestNameIsNoSecretInAnOutage(t *testing.T) {
 			})
 		}
 		blocks.Wait()
+	})
+}
+
+// After a data loss, every bucket of a strict policy counts as emptied, also one with a label that nobody has used.
+func TestNameIsNoSecretAfterADataLoss(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		n := harness.NewNode(t, "n1")
+		n.SecretFile = ""
+		n.Start(t).ExpectReady(t)
+		n.Do(t, "RL.POLICY.SET strict LIMIT 10 WINDOW 1y ALGO fixed-window ONLOSS empty FORCE")
+		n.Do(t, "RL.POLICY.SET rate LIMIT 10 WINDOW 1h")
+		n.Do(t, "RL.CHECK ada COST 3")
+		n.Do(t, "RL.SAVE")
+		n.Kill(t)
+		n.Start(t).ExpectReady(t)
+		for _, args := range [][]string{{"explain", "ada"}, {"reset", "ada", "--policy", "rate"}, {"block", "ada"}, {"usage", "strict"}} {
+			got := harness.Run(t, append(args, "--url", "http://"+n.AdminAddr)...)
+			if got.Exit != 0 || !strings.Contains(got.Stdout, "ada") || labelPattern.MatchString(got.Stdout) {
+				t.Errorf("%s: %+v", args, got)
+			}
+		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/owner"
 	"github.com/rlserver/rlserver/internal/report/bucketname"
+	"github.com/rlserver/rlserver/internal/request/label"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -45,6 +46,11 @@ func (s *Service) InspectBucket(ctx context.Context, name bucketname.Name) (buck
 		err = s.inspectStored(ctx, bucket, &found)
 	default:
 		err = s.peekBucket(ctx, bucket, &found)
+	}
+	if err == nil && bucket.Ref.Strict && label.In(found.Name.Bucket) {
+		stored := owner.InspectAll(bucket)
+		err = s.ask(ctx, stored)
+		found.Presumed = !stored.Found
 	}
 	found.Unknown = err != nil
 	return found, nil

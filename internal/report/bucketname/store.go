@@ -17,6 +17,7 @@ type State struct {
 	Penalized bool
 	Shadow    bool // the bucket belongs to a domain's rule in shadow mode
 	Unknown   bool // the bucket's owner did not answer, so Decision is not valid
+	Presumed  bool // a bucket with a label is not stored, but counts as emptied because its slot has lost data
 
 	// With one of these, the bucket may stand for units that Used lacks.
 	Detoured bool // a quota is on a detour to it, so an undo may bring a count back; see policy.Detour
