@@ -18,12 +18,7 @@ import (
 func underCap(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	servertest.Long(t)
-	if runtime.GOOS != "linux" {
-		servertest.Missing(t, "Linux, for ulimit -d")
-	}
-	if harness.Race() {
-		t.Skip("*** SKIPPED: the race detector multiplies the memory")
-	}
+	needTrueMemory(t)
 	cmd := harness.Command(t, "sh", append([]string{"-c", `ulimit -d 393216 && exec "$0" "$@"`, harness.Binary(t)}, args...)...)
 	cmd.Env = append(cmd.Env, "GOMAXPROCS=2")
 	return cmd
@@ -96,5 +91,16 @@ func TestTenThousandPoliciesUnderACapOnMemory(t *testing.T) {
 		if err != nil || !strings.Contains(string(output), "10000") {
 			t.Errorf("%s: %v: %s", args[1], err, output[max(len(output)-300, 0):])
 		}
+	}
+}
+
+// needTrueMemory ends a test that could not cap or measure the memory of a process.
+func needTrueMemory(t *testing.T) {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		servertest.Missing(t, "Linux, for /proc and ulimit -d")
+	}
+	if harness.Race() {
+		t.Skip("*** SKIPPED: the race detector multiplies the memory")
 	}
 }

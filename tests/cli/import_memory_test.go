@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -39,12 +38,7 @@ func writeRecordPage(w io.Writer, from string) {
 // exceeds the bound. The server is a stand-in, which reads the command's peak at each request.
 func TestImportMemory(t *testing.T) {
 	servertest.BeforeRelease(t)
-	if runtime.GOOS != "linux" {
-		servertest.Missing(t, "Linux, for /proc")
-	}
-	if harness.Race() {
-		t.Skip("*** SKIPPED: the race detector multiplies the command's memory")
-	}
+	needTrueMemory(t)
 	note := strings.Repeat("x", 250)
 	for name, format := range map[string]struct{ header, row string }{
 		"CSV":  {"client,tier,api_key,anchor,note\n", "customer-%07d,pro,secret-%[1]d,170%07[1]d,%s\r\n"},

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -65,12 +64,7 @@ func packed(text string) string {
 
 func TestHugeInputIsRefusedWithinAGibibyte(t *testing.T) {
 	servertest.Long(t)
-	if runtime.GOOS != "linux" {
-		servertest.Missing(t, "Linux, for ulimit -d")
-	}
-	if harness.Race() {
-		t.Skip("*** SKIPPED: the race detector multiplies the command's memory")
-	}
+	needTrueMemory(t)
 	bomb := func(text string, times int) io.Reader { return strings.NewReader(strings.Repeat(packed(text), times)) }
 	request := `192.0.2.7 - - [31/Jan/2026:09:00:00 +0000] "GET /` + strings.Repeat("a", 1e6) + ` HTTP/1.1" 200 5` + "\n"
 	const records, list = "clients import -", "block --name x --from -"
