@@ -1,12 +1,14 @@
 package cluster_test
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/internal/testing/servertest/chromium"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
@@ -114,4 +116,55 @@ func TestPageShowsCodeWithoutBackticks(t *testing.T) {
 		u.open("/policies").says(http.StatusOK, "priority: ").has(0, "`")
 		u.open("/").has(0, "`")
 	})
+}
+
+// Two operators work on one node, each in a tab of a real browser.
+func TestTwoOperatorsInBrowser(t *testing.T) {
+	servertest.Long(t)
+	browser := chromium.Start(t) // it may skip the test, so it precedes the server
+	n := singleNode(t)
+	sellPlans(t, n)
+	page := "http://" + n.AdminAddr + "/"
+	ann, bob := browser.NewTab(t, 1280, "light"), browser.NewTab(t, 1280, "light")
+	shows := func(tab *chromium.Tab, text string) {
+		t.Helper()
+		tab.Until(fmt.Sprintf(`document.body?.innerText.includes(%q)`, text))
+	}
+	search := func(tab *chromium.Tab, typed string) {
+		t.Helper()
+		tab.Call("Page.bringToFront", map[string]any{}, nil)
+		tab.Open(page)
+		tab.Type(".search input[name=client]", typed)
+		tab.Click(".search button")
+		tab.Until(`document.readyState === "complete" && document.querySelector("#explanation")`)
+	}
+
+	for typed, address := range map[string]string{
+		"203.0.113.7 ": "203.0.113.7", "203.0.113.8:51234": "203.0.113.8", "[2001:db8::1]": "2001:db8::1",
+	} {
+		search(ann, typed)
+		ann.Click("#block")
+		shows(ann, "The block was stored")
+		if reply := n.Do(t, "RL.CHECK visitor ADDRESS "+address); !strings.HasPrefix(reply, "[:0 ") {
+			t.Errorf("after a block of %q, %s gets %s", typed, address, reply)
+		}
+	}
+
+	search(ann, "203.0.113.0/2")
+	shows(ann, "looks cut off")
+	ann.Until(`!document.querySelector("#block")`)
+
+	search(bob, "acme")
+	search(ann, "acme")
+	ann.Type(".grant input[name=units]", "300")
+	ann.Click(".grant button")
+	shows(ann, "300 of 400 left")
+	bob.Call("Page.bringToFront", map[string]any{}, nil)
+	bob.Type(".grant input[name=units]", "50")
+	bob.Click(".grant button")
+	shows(bob, "the grant has changed to 300 units")
+	shows(bob, "300 of 400 left")
+
+	bob.Click("a.quota")
+	shows(bob, "100 of 400 units are used")
 }
