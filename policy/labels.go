@@ -3,6 +3,7 @@ package policy
 import (
 	"bytes"
 	"slices"
+	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/internal/request/label"
@@ -34,10 +35,11 @@ func Labeled(key []byte, slot uint16) []byte {
 	})
 }
 
-// Marked returns key with a mark on the values of the given names.
+// Marked returns key with a mark on the values of the given names. It ignores their case, as PER does for client and user.
 func Marked(key []byte, names []string) []byte {
 	return replaceValues(key, func(name, value []byte) []byte {
-		if len(value) == 0 || !slices.Contains(names, string(name)) || bytes.HasPrefix(value, []byte(secretMark)) {
+		isName := func(other string) bool { return strings.EqualFold(other, string(name)) }
+		if len(value) == 0 || !slices.ContainsFunc(names, isName) || bytes.HasPrefix(value, []byte(secretMark)) {
 			return value
 		}
 		return append([]byte(secretMark), value...)

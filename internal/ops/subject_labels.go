@@ -93,7 +93,7 @@ func (c *Core) StoredName(ctx context.Context, caller Caller, client string) str
 	return c.byLabel(ctx, caller, Question{Subject: adminapi.Subject{Client: client}}).Subject.Client
 }
 
-// byLabel returns the question with a label in place of a typed secret, if buckets have that label as their client.
+// byLabel returns the question with a label in place of a typed secret, if that is the client of a stored bucket.
 func (c *Core) byLabel(ctx context.Context, caller Caller, question Question) Question {
 	word := cmp.Or(question.APIKey, question.Subject.Client)
 	if word == "" || question.Subject.Bucket != "" || isNetwork(word) || holderOf(c.View(), word) != "" {
@@ -106,8 +106,16 @@ func (c *Core) byLabel(ctx context.Context, caller Caller, question Question) Qu
 		return question // the caller meets the same error, or needs no owner
 	}
 	for _, row := range q.rows {
-		if client := clientOf(q.view, row.Name); row.stored() && slices.Contains(clientLabels(word), client) {
-			question.APIKey, question.Subject.Client = "", client
+		if row.rule == nil || !row.stored() {
+			continue
+		}
+		values, _ := row.Name.Values(row.rule)
+		for _, v := range values {
+			// Any other value would let a visitor turn a block of its name aside, as with ?key=NAME.
+			isClient := v.Key == "client" || policy.StandIn(v.Key) == "client"
+			if isClient && slices.Contains(clientLabels(word), v.Value) {
+				question.APIKey, question.Subject.Client = "", v.Value
+			}
 		}
 	}
 	return question

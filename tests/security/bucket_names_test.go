@@ -213,3 +213,17 @@ func TestNameIsNoSecretAfterADataLoss(t *testing.T) {
 		}
 	})
 }
+
+func TestVisitorCannotMakeItsNameASecret(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		n := harness.NewNode(t, "n1")
+		n.SecretFile = ""
+		n.Start(t).ExpectReady(t)
+		n.Do(t, "RL.POLICY.SET keys PER query.key LIMIT 10 WINDOW 1h")
+		n.Do(t, "RL.CHECK mallory URI /?key=mallory")
+		got := harness.Run(t, "block", "mallory", "--url", "http://"+n.AdminAddr)
+		if reply := n.Do(t, "RL.CHECK mallory"); !strings.HasPrefix(reply, "[:0 ") {
+			t.Errorf("after %+v, the check gets %s", got, reply)
+		}
+	})
+}
