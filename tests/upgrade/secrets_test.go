@@ -2,6 +2,7 @@ package upgrade_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,10 +26,12 @@ func testSecrets(t *testing.T, from, to release) {
 	idle.Secret = "canary-idle"
 	idle.Send(t, first.web, first.Server)
 
+	// In release 0.7.0 the client does not stand in for the user, so its nodes count nothing in that way.
+	ways := slices.DeleteFunc(harness.SecretWays(), func(way harness.SecretWay) bool { return way.Name == "stand-in" })
 	used := 0
 	useAll := func(n *node) {
 		used++
-		for _, way := range harness.SecretWays() {
+		for _, way := range ways {
 			if !way.Send(t, n.web, n.Server) {
 				t.Errorf("%s: request %d was denied by %s", way.Name, used, n.Name)
 			}
@@ -40,7 +43,7 @@ func testSecrets(t *testing.T, from, to release) {
 		useAll(first)
 		useAll(c.nodes[2])
 	}
-	for _, way := range harness.SecretWays() {
+	for _, way := range ways {
 		if passed := way.Passes(t, first.web, first.Server); passed != harness.SecretLimit-used {
 			t.Errorf("%s: %d passed after %d", way.Name, passed, used)
 		}
