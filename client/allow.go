@@ -112,8 +112,8 @@ func (q *decisionKey) validate(opts callOptions) error {
 // default) if so. A denial is not an error.
 //
 // Allow returns a decision within Options.Timeout, unless ctx is canceled, the arguments are
-// invalid (ErrInvalid) or the client is closed (ErrClosed). With the Fail fallback, it returns
-// ErrUnavailable if no server answers.
+// invalid (ErrInvalid), the servers refuse the client (ErrAccess) or it is closed (ErrClosed). With
+// the Fail fallback, it returns ErrUnavailable if no server answers.
 func (c *Client) Allow(ctx context.Context, key string, limit Limit, options ...Option) (Decision, error) {
 	if err := limit.validate(); err != nil {
 		return Decision{}, err

@@ -3,6 +3,9 @@ package client
 import (
 	"context"
 	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
 	"net"
 	"sync"
 )
@@ -15,7 +18,11 @@ func dial(ctx context.Context, addr string, dialer *net.Dialer, secure *tls.Conf
 	}
 	conn, err := connect(ctx, "tcp", addr)
 	if err != nil {
-		return nil, err
+		_, network := errors.AsType[net.Error](err)
+		if network || ctx.Err() != nil || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return nil, err
+		}
+		return nil, fmt.Errorf("%w: TLS with %s failed: %w", ErrAccess, addr, err)
 	}
 	asked := make(chan struct{})
 	return &askFirstConn{Conn: conn, asked: asked, startReading: sync.OnceFunc(func() { close(asked) })}, nil

@@ -4,8 +4,8 @@
 //	limiter, err := client.New(client.Options{Addrs: []string{"127.0.0.1:7379"}})
 //	...
 //	decision, err := limiter.Allow(ctx, "user:42", client.PerSecond(100))
-//	if err == nil && !decision.Allowed {
-//		// Reject the request. A retry can succeed after decision.Wait.
+//	if err != nil || !decision.Allowed {
+//		// Reject the request. After a denial, a retry can succeed after decision.Wait.
 //	}
 //
 // Every decision returns within Options.Timeout. If no server is reachable, a Fallback decides

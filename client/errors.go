@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 
 	"github.com/redis/rueidis"
@@ -23,8 +24,8 @@ var (
 	// Decision.Cause. All other methods return it directly.
 	ErrUnavailable = errors.New("rlserver client: no server answered")
 
-	// ErrAccess reports a wrong password or a missing permission. An error that wraps ErrAccess
-	// also wraps ErrUnavailable.
+	// ErrAccess reports a wrong password, a missing permission, a mistake in the TLS settings, or an address
+	// at which another kind of server answers. It is no outage, so no fallback decides. The call had no effect.
 	ErrAccess = errors.New("rlserver client: access refused")
 
 	// ErrNeedsReservation is returned by Allow and Check if a Concurrency limit applies. An error
@@ -39,26 +40,33 @@ var (
 	ErrConflict = errors.New("rlserver client: the policy or record has another version")
 )
 
-// unavailable returns an error that wraps both ErrUnavailable and cause.
+// notRESP begins the error of rueidis for a reply in another protocol, such as HTTP.
+const notRESP = "received unknown message type"
+
+// unavailable returns an error that wraps both ErrUnavailable and cause. If cause shows that the server has
+// refused the connection, the error wraps ErrAccess instead.
 func unavailable(cause error) error {
-	if errors.Is(cause, ErrUnavailable) {
+	if errors.Is(cause, ErrUnavailable) || errors.Is(cause, ErrAccess) {
 		return cause
 	}
-	// A server can reject a new connection with an error reply, such as WRONGPASS.
-	if reply, ok := rueidis.IsRedisErr(cause); ok && !errors.Is(classifyError(reply), ErrInvalid) {
-		return classifyError(reply)
+	reply, replied := rueidis.IsRedisErr(cause)
+	refusedLogin := replied && !errors.Is(classifyError(reply), ErrUnavailable)
+	alert, ok := errors.AsType[*net.OpError](cause)
+	refusedCertificate := ok && alert.Op == "remote error" // TLS 1.3 reports it after the handshake
+	if refusedLogin || refusedCertificate || strings.HasPrefix(cause.Error(), notRESP) {
+		return fmt.Errorf("%w: %w", ErrAccess, cause)
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, cause)
 }
 
-// classifyError converts an error reply. The result wraps ErrUnavailable for access and server
-// problems, and ErrInvalid for all other replies.
+// classifyError converts an error reply. The result wraps ErrAccess for a refusal, ErrUnavailable for
+// the server's problems, and ErrInvalid for all other replies.
 func classifyError(reply *rueidis.RedisError) error {
 	text := reply.Error() // rueidis strips the "ERR " prefix
 	code, _, _ := strings.Cut(text, " ")
 	switch code {
 	case "NOAUTH", "NOPERM", "WRONGPASS":
-		return fmt.Errorf("%w: %w: %s", ErrUnavailable, ErrAccess, text)
+		return fmt.Errorf("%w: %s", ErrAccess, text)
 	case "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MOVED":
 		return fmt.Errorf("%w: %s", ErrUnavailable, text)
 	case "URI":

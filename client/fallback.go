@@ -33,11 +33,11 @@ const closedWait = 100 * time.Millisecond
 const shareWait = time.Second
 
 // fallBack decides locally after the request to the server failed with err. It returns an error for
-// invalid arguments, a closed client, a canceled ctx and the Fail mode. The localCharge is nil
+// invalid arguments, a refusal, a closed client, a canceled ctx and the Fail mode. The localCharge is nil
 // unless the Local fallback allowed a reservation.
 func (c *Client) fallBack(ctx context.Context, q *decisionKey, opts callOptions, now time.Duration, err error) (Decision, *localCharge, error) {
 	switch {
-	case errors.Is(err, ErrInvalid):
+	case errors.Is(err, ErrInvalid), errors.Is(err, ErrAccess):
 		return Decision{}, nil, err
 	case c.ctx.Err() != nil:
 		return Decision{}, nil, ErrClosed

@@ -246,16 +246,13 @@ func TestRefused(t *testing.T) {
 
 	secured := newServer(t, "--password", "right")
 	var cause atomic.Value
-	c := newClient(t, client.Options{Addrs: []string{secured.addr}, Password: "wrong", Events: client.Events{
+	newClient(t, client.Options{Addrs: []string{secured.addr}, Password: "wrong", Events: client.Events{
 		NodeDown: func(_ string, err error) { cause.Store(err) },
 	}})
-	if d := timedAllow(t, c); d.Source != client.FellBack || !errors.Is(d.Cause, client.ErrAccess) {
-		t.Errorf("a wrong password: %+v", d)
-	}
 	if err, _ := cause.Load().(error); !errors.Is(err, client.ErrAccess) {
 		t.Errorf("the cause of a wrong password: %v", err)
 	}
-	c = newClient(t, client.Options{Addrs: []string{secured.addr}, Password: "right"})
+	c := newClient(t, client.Options{Addrs: []string{secured.addr}, Password: "right"})
 	if d := timedAllow(t, c); d.Source != client.Counted {
 		t.Errorf("the right password: %+v", d)
 	}

@@ -93,9 +93,7 @@ func (t *target) send(ctx context.Context, opts callOptions) (d Decision, uncert
 }
 
 // retriable reports whether a call that failed with err can succeed if it is repeated.
-func retriable(err error) bool {
-	return errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrAccess)
-}
+func retriable(err error) bool { return errors.Is(err, ErrUnavailable) }
 
 // Settle tells the server to end the reservation with the final costs in opts, even if a fallback
 // allowed the request. The server charges the cost once, whether or not it knows the request ID. If
@@ -123,7 +121,7 @@ func (t *target) Settle(ctx context.Context, opts callOptions) (Decision, error)
 	default:
 		t.Report(reservation.EndFailed, err)
 	}
-	if _, fallback := c.fallbackFor(&t.key, opts); fallback == Fail || errors.Is(err, ErrInvalid) {
+	if _, fallback := c.fallbackFor(&t.key, opts); fallback == Fail || !retriable(err) {
 		return Decision{}, err
 	}
 	return Decision{Allowed: true, Granted: opts.cost, Source: FellBack, Cause: err}, nil

@@ -68,6 +68,8 @@ func newNode(addr string, options *Options, upCount *atomic.Int32) (*node, error
 		Password:          options.Password,
 		TLSConfig:         options.TLS,
 		ClientName:        options.Name,
+		// If more commands followed HELLO, rueidis would lose the reply of a server that then hangs up.
+		ClientSetInfo: rueidis.DisableClientSetInfo,
 		// Without pipelining, an abandoned call would close the shared connection.
 		AlwaysPipelining:    true,
 		PipelineMultiplex:   -1, // use a single connection to the server
@@ -145,14 +147,14 @@ func (n *node) resetFailures() {
 // openBreaker marks the node as down and starts probing it.
 func (n *node) openBreaker(cause error) {
 	if n.up.CompareAndSwap(true, false) {
+		cause = n.recordFailure(cause) // before other calls find no node, and ask why
 		n.upCount.Add(-1)
-		n.events.NodeDown(n.addr, n.recordFailure(cause))
+		n.events.NodeDown(n.addr, cause)
 		n.down <- struct{}{}
 	}
 }
 
-// recordFailure wraps cause in ErrUnavailable, stores it for later fallback decisions, and returns
-// it.
+// recordFailure wraps cause in ErrUnavailable or ErrAccess, stores it for later calls, and returns it.
 func (n *node) recordFailure(cause error) error {
 	cause = unavailable(cause)
 	n.cause.Store(&cause)

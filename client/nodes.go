@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -132,7 +133,7 @@ func (ns *nodes) close() {
 }
 
 // do sends a command to the owner of its key, or to another node if the owner is down. It resends
-// the command only after a failed dial or a MOVED reply.
+// the command only after a failed dial, a refused connection or a MOVED reply.
 func (ns *nodes) do(ctx context.Context, name, key string, args []string) (rueidis.RedisMessage, error) {
 	longest := len(key)
 	for _, word := range args {
@@ -152,7 +153,10 @@ func (ns *nodes) do(ctx context.Context, name, key string, args []string) (rueid
 	for notSent(err) {
 		ns.requestRefresh()
 		next := ns.choose(slot)
-		if next == nil || next == n {
+		if next == nil {
+			return reply, ns.lastFailure()
+		}
+		if next == n {
 			break
 		}
 		n = next
@@ -179,11 +183,12 @@ func (ns *nodes) do(ctx context.Context, name, key string, args []string) (rueid
 	return reply, err
 }
 
-// notSent reports whether err is a dial error. No server received such a call, so a retry on
-// another node is safe.
+// notSent reports whether err is a dial error or a refused connection. No server received such a
+// call, so a retry on another node is safe.
 func notSent(err error) bool {
 	failed, ok := errors.AsType[*net.OpError](err)
-	return ok && failed.Op == "dial"
+	unreachable := ok && failed.Op == "dial"
+	return unreachable || errors.Is(err, ErrAccess)
 }
 
 // choose returns the node that owns slot if it is up, otherwise a node of Options.Addrs that is up,
@@ -203,15 +208,16 @@ func (ns *nodes) choose(slot uint16) *node {
 	return nil
 }
 
-// lastFailure returns the error that explains an outage: the latest failure of the first node in
-// Options.Addrs that has one, or ErrUnavailable.
+// lastFailure returns the error that explains why no node is up: the latest failure of a node in
+// Options.Addrs, or ErrUnavailable. A refusal comes first, so that a node that is down does not hide it.
 func (ns *nodes) lastFailure() error {
-	for _, n := range ns.seeds {
-		if cause := n.cause.Load(); cause != nil {
-			return *cause
+	failure := ErrUnavailable
+	for _, n := range slices.Backward(ns.seeds) {
+		if cause := n.cause.Load(); cause != nil && !errors.Is(failure, ErrAccess) {
+			failure = *cause
 		}
 	}
-	return ErrUnavailable
+	return failure
 }
 
 // lookup returns the node at addr, or nil if that node is unknown or down. If addr has no host, the

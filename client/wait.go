@@ -166,8 +166,6 @@ func refuseFutile(ctx context.Context, limit Limit, d Decision) (Decision, error
 		return d, fmt.Errorf("%w: the cost must be at most %d, the capacity of the policy %s", ErrInvalid, d.Limit, d.Policy)
 	case d.Wait == Never:
 		return d, fmt.Errorf("%w: Cost must be at most %d, the bucket's capacity", ErrInvalid, d.Limit)
-	case !d.Allowed && errors.Is(d.Cause, ErrAccess):
-		return d, d.Cause
 	case !background.HasTime(ctx, start):
 		d.Allowed = false
 		d.Granted = 0

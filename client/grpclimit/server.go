@@ -199,6 +199,8 @@ func admit(ctx context.Context, decision *client.Decision, err error) error {
 		return status.Error(codes.InvalidArgument, apikey.ErrRefused.Error())
 	case errors.Is(err, client.ErrInvalid):
 		return status.Error(codes.Internal, "invalid rate limit for this call")
+	case errors.Is(err, client.ErrAccess):
+		return status.Error(codes.Internal, "no access to the rate limiter")
 	case errors.Is(err, context.Canceled):
 		return status.FromContextError(err).Err()
 	case err != nil:

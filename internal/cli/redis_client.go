@@ -130,14 +130,14 @@ func (r *redisClient) explain(err error) error {
 	refused, _ := errors.AsType[redisError](err)
 	hint, advice := "", certificateAdvice(err, "--addr")
 	switch code, _, _ := strings.Cut(string(refused), " "); {
+	case errors.Is(err, io.EOF), strings.HasPrefix(string(refused), "NOAUTH this port expects TLS"):
+		hint = ": if this is a TLS address, add --tls"
 	case code == "NOAUTH" || code == "WRONGPASS":
 		hint = ": check --user and --password-file"
 	case advice != "":
 		hint = ": " + advice
 	case errors.As(err, new(tls.RecordHeaderError)):
 		hint = ": with --tls, --ca or --cert, --addr must be the node's --tls-addr"
-	case errors.Is(err, io.EOF):
-		hint = ": if this is a TLS address, add --tls"
 	}
 	return fmt.Errorf("%s: %w%s", r.addr, err, hint)
 }

@@ -184,6 +184,10 @@ func (c *conn) handshake() bool {
 	if err == nil {
 		return true
 	}
+	// Without a reply, a caller that lacks TLS would see an outage. The write cannot block on a new socket.
+	if noTLS, ok := errors.AsType[tls.RecordHeaderError](err); ok && noTLS.Conn != nil {
+		_, _ = io.WriteString(noTLS.Conn, "-NOAUTH this port expects TLS, but the caller speaks plain text\r\n")
+	}
 	if accept.HungUp(err) && t.ConnectionState().CipherSuite != 0 {
 		err = fmt.Errorf("%w: %w", accept.ErrLeftHandshake, err)
 	}

@@ -71,7 +71,7 @@ func TestHandshakeTimeout(t *testing.T) {
 	})
 }
 
-// A client that sends plain text to a TLS listener is disconnected and reported.
+// A client that sends plain text to a TLS listener is told so, disconnected and reported.
 func TestNoHandshake(t *testing.T) {
 	type failure struct {
 		addr string
@@ -86,7 +86,7 @@ func TestNoHandshake(t *testing.T) {
 	f.serve(t, tls.NewListener(ln, serverSide))
 	f.addr = ln.Addr().String()
 	p := f.dial(t)
-	p.send(ping)
+	p.roundTrip(ping, "-NOAUTH this port expects TLS, but the caller speaks plain text\r\n")
 	expectNext(t, f.closed, server.ReasonHandshake)
 	got := next(t, failed)
 	var noTLS tls.RecordHeaderError
