@@ -53,10 +53,9 @@ func newFakeNode() *fakeNode {
 	n.snapshot.Policies = PolicyCount{Decisions: 40, Denied: 10, Shadowed: 8, ShadowDenied: 1}
 	n.snapshot.Cluster = Cluster{
 		Mode: "standalone", ID: "c1", Leader: "node-1", Leads: true, Applied: 7,
-		Members: []Member{{Name: "node-1", Addr: "127.0.0.1:7379", This: true, Leads: true, Votes: true, Alive: true, Lease: Lease{Known: true, Held: true, Least: 0.8}}},
+		Members: []Member{{Name: "node-1", Addr: "127.0.0.1:7379", This: true, Leads: true, Votes: true, Alive: true, Late: true, Slow: true, Lease: Lease{Known: true, Held: true, Least: 0.8}}},
 
 		Followers: []Follower{{"node-2", 0.05}}, Unfollowed: 3, TakenOver: 20, LostUnits: 70, Forgotten: 1, Copies: 8,
-		Slowness: activity.Slowness{Late: []string{"gone"}, Drained: "gone"},
 	}
 	n.snapshot.Proxies = Proxies{
 		Replies:      []ReplyCount{{"envoy-grpc", 200, 1200}, {"envoy-grpc", 429, 30}, {"forward-auth", 500, 2}},

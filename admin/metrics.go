@@ -600,8 +600,10 @@ func metrics() []metric {
 				"node's buckets get the fallback.",
 			labels: []label{{"node", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
-				for _, name := range r.Cluster.Slowness.Late {
-					yield(1, name)
+				for _, m := range r.Cluster.Members {
+					if m.Late {
+						yield(1, m.Name)
+					}
 				}
 			},
 		},
@@ -610,8 +612,10 @@ func metrics() []metric {
 			help:   "1 for a node whose slots the leader has moved away because the node was slow.",
 			labels: []label{{"node", selfEvident}},
 			read: func(r *reading, yield func(float64, ...string)) {
-				if name := r.Cluster.Slowness.Drained; name != "" {
-					yield(1, name)
+				for _, m := range r.Cluster.Members {
+					if m.Slow {
+						yield(1, m.Name)
+					}
 				}
 			},
 		},

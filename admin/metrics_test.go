@@ -92,8 +92,8 @@ func TestScrape(t *testing.T) {
 		n.snapshot.Latency = latency.Histogram()
 		n.snapshot.EvictedFull, n.snapshot.EvictedNotFull, n.snapshot.EvictedCopies = 8, 9, 10
 		n.snapshot.Cluster = Cluster{ID: "c1", Leader: "b", Applied: 12345, Members: []Member{
-			{Name: "a", This: true, Alive: true, Lease: Lease{Known: true, Held: true, Least: 0.75}}, {Name: "b", Leads: true, Votes: true, Alive: true}, {Name: "c", Votes: true},
-		}, Followers: []Follower{{"c", 0.05}}, Slowness: activity.Slowness{Late: []string{"c"}, Drained: "c"}}
+			{Name: "a", This: true, Alive: true, Lease: Lease{Known: true, Held: true, Least: 0.75}}, {Name: "b", Leads: true, Votes: true, Alive: true}, {Name: "c", Votes: true, Late: true, Slow: true},
+		}, Followers: []Follower{{"c", 0.05}}}
 		n.snapshot.Cluster.Verdicts = []activity.Verdict{{Node: "c", Cause: activity.Drained}}
 		n.snapshot.Cluster.Risks = someRisks()
 	})

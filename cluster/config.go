@@ -132,7 +132,7 @@ const (
 	settledEvery  = time.Second
 	statusTimeout = time.Second
 	serveTimeout  = 3 * time.Second // limit for a control call; exceeds raftfsm's wait for a majority
-	aliveFor      = 3 * time.Second // how long a peer counts as alive after its last reply
+	aliveFor      = 3 * time.Second // how long a peer that does not answer counts as alive
 )
 
 // Concurrency limits.

@@ -96,6 +96,7 @@ func (j *joiner) pollPeer(ctx context.Context, from string, p *peer) (m peerStat
 	var c *bus.Client
 	if p != nil {
 		c = p.control
+		p.presence.asked(n.now())
 	} else {
 		c, err = n.newClient(bus.LaneControl, func() bus.Target { return bus.Target{Addr: from} })
 		if err != nil {
@@ -130,7 +131,7 @@ func (j *joiner) pollPeer(ctx context.Context, from string, p *peer) (m peerStat
 		if !joins { // that reply may wait for an election, and as a baseline it would hide a drift for up to a minute
 			p.drift.record(reading{process: m.Nonce, peerTime: m.Clock, sent: asked, arrived: arrived})
 		}
-		p.lastReply.Store(n.now().UnixNano())
+		p.presence.answered()
 	}
 	return m, nil
 }

@@ -247,16 +247,6 @@ func (g *Gateway) Ready() error {
 	}
 }
 
-// Alive reports whether a member is connected and responding.
-func (g *Gateway) Alive(id string) bool {
-	p := g.knownPeer(id)
-	if p == nil || !p.breaker.closed() {
-		return false
-	}
-	_, connected := p.decide.Peer()
-	return connected
-}
-
 // View returns the latest Raft state that the gateway has received.
 func (g *Gateway) View() *raftfsm.View { return g.follower.View() }
 
@@ -282,15 +272,12 @@ func (g *Gateway) Sharers() int {
 }
 
 // Members returns the members, sorted by name.
-func (g *Gateway) Members() (all []Member) {
-	view, leader := g.follower.View(), ""
+func (g *Gateway) Members() []Member {
+	leader := ""
 	if update := g.update.Load(); update != nil && g.Follows() != "" {
 		leader = update.Leader
 	}
-	for _, m := range view.Members() {
-		all = append(all, Member{Member: m, Leads: m.ID == leader, Votes: view.Votes(m.ID), Alive: g.Alive(m.ID)})
-	}
-	return all
+	return g.membersIn(g.View(), leader)
 }
 
 // ReadOnlyError returns the error with which a gateway refuses to change policies, domains, members

@@ -351,11 +351,6 @@ func (l *leaseLoop) send(e lease.Envelope) {
 			// Ignore the failed request, because the lease protocol sends another one.
 			return
 		}
-		// Count the lease reply as a sign of life, but only after a status reply has identified the
-		// peer's current run.
-		if p.lastReply.Load() != 0 {
-			p.lastReply.Store(l.n.now().UnixNano())
-		}
 		if m, err := lease.Decode(reply); err == nil {
 			l.enqueue(leaseMessage{from: e.To, message: m})
 		}

@@ -79,7 +79,7 @@ func (n *Node) LeaseOf(id string) LeaseInfo {
 		return n.Lease()
 	}
 	p := n.knownPeer(id)
-	if p == nil || !n.alive(p) {
+	if !n.alive(p) {
 		return LeaseInfo{}
 	}
 	if info := p.leaseInfo.Load(); info != nil {

@@ -18,23 +18,30 @@ type Member struct {
 	raftfsm.Member // only ID is set until the member has registered
 
 	Leads, Votes bool
-	Alive        bool // the member has responded recently
+	Alive        bool // see forwarder.Alive
+	Late         bool // it keeps answering this node's pings or requests late or not at all
 }
 
 // Members returns the members sorted by name, followed by voters that have never registered.
 func (n *Node) Members() []Member {
-	view, leader := n.raft.View(), n.raft.Leader()
-	var all []Member
-	add := func(m raftfsm.Member) {
-		all = append(all, Member{Member: m, Leads: m.ID == leader, Votes: view.Votes(m.ID), Alive: n.Alive(m.ID)})
-	}
-	for _, m := range view.Members() {
-		add(m)
-	}
+	view := n.raft.View()
+	var unregistered []raftfsm.Member
 	for _, id := range view.Voters {
 		if _, registered := view.Member(id); !registered {
-			add(raftfsm.Member{ID: id})
+			unregistered = append(unregistered, raftfsm.Member{ID: id})
 		}
+	}
+	return n.membersIn(view, n.raft.Leader(), unregistered...)
+}
+
+// membersIn describes the members of view, and then more.
+func (n *forwarder) membersIn(view *raftfsm.View, leader string, more ...raftfsm.Member) (all []Member) {
+	for _, m := range append(view.Members(), more...) {
+		seen := Member{Member: m, Leads: m.ID == leader, Votes: view.Votes(m.ID), Alive: n.Alive(m.ID)}
+		if p := n.knownPeer(m.ID); p != nil && m.Epoch != 0 {
+			seen.Late = p.presence.late.lasts() || p.breaker.late.lasts()
+		}
+		all = append(all, seen)
 	}
 	return all
 }

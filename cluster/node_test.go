@@ -14,6 +14,7 @@ import (
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/raftfsm"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -80,33 +81,30 @@ func TestJoin(t *testing.T) {
 	})
 }
 
-// Lease replies keep a member alive even if it is too busy for status calls. Otherwise a takeover
+// Pings keep a member alive even if it is too busy for status calls. Otherwise a takeover
 // would skip a busy member that has the replicas.
-func TestLeaseRepliesKeepMemberAlive(t *testing.T) {
+func TestPingsKeepMemberAlive(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		all := startThree(t)
-		p, err := all[0].peer(all[1].ID())
-		if err != nil {
-			t.Fatal(err)
-		}
-		eventually(t, "a status reply", func() bool { return p.lastReply.Load() != 0 })
 		for range maxServed {
 			all[1].served <- struct{}{}
 		}
-		p.lastReply.Store(-int64(time.Hour)) // pretend that the last reply was an hour ago
-		eventually(t, "the busy member to be alive", func() bool { return all[0].Alive(all[1].ID()) })
+		<-time.After(2 * aliveFor)
+		if !all[0].Alive(all[1].ID()) {
+			t.Error("the busy member is not alive")
+		}
 	})
 }
 
-// Just after a machine has booted, its clock is close to 0, which also stands for "no reply yet". A
-// member that counted as alive then would be refused as a copy of itself, because its run is unknown.
-func TestMemberWithoutReplyIsNotAlive(t *testing.T) {
+// A member is alive before its first status reply, and must not be refused as a copy of itself then.
+func TestMemberWithoutReplyIsNoCopy(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		all := startThree(t)
-		eventually(t, "a status reply", func() bool { return all[0].Alive(all[1].ID()) })
-		justBooted := &Node{forwarder: forwarder{multiplier: 1, now: func() time.Time { return time.Unix(0, 1) }}}
-		if justBooted.alive(&peer{control: all[0].knownPeer(all[1].ID()).control}) {
-			t.Error("a connected member is alive before its first reply")
+		from := bus.Hello{Identity: bus.Identity{Node: all[1].ID(), Name: "n2", Level: raftfsm.BuildLevel}}
+		eventually(t, "a connection", func() bool { return all[0].Alive(from.Node) })
+		all[0].knownPeer(from.Node).nonce.Store(0)
+		if refused, _ := all[0].rejectReason(from, statusRequest{Nonce: all[1].raft.Nonce()}); refused != "" {
+			t.Error(refused)
 		}
 	})
 }

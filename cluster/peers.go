@@ -20,37 +20,18 @@ type peer struct {
 	decide  *bus.Client
 	stream  *bus.Client
 
-	breaker   breaker
-	lastReply atomic.Int64  // time of the peer's last reply, by forwarder.now; 0 before the first
-	nonce     atomic.Uint64 // identifies the peer's current run; changes at each start
-	drift     drift
-	pings     lateness
-	pulse     pulse
+	breaker  breaker
+	presence presence
+	nonce    atomic.Uint64 // identifies the peer's current run; 0 before its first status reply
+	drift    drift
 
 	gateways  atomic.Pointer[[]string]  // IDs of gateways that recently subscribed to the peer
 	leaseInfo atomic.Pointer[LeaseInfo] // the lease health that the peer last reported
 	condition atomic.Pointer[condition]
 }
 
-// Alive reports whether a member is connected and has responded recently. It is always true for
-// this node.
-func (n *Node) Alive(id string) bool {
-	if id == n.raft.ID() {
-		return true
-	}
-	p := n.knownPeer(id)
-	return p != nil && n.alive(p)
-}
-
 // monotonicNow returns the lease clock as a time.Time. Setting the wall clock does not affect it.
 func (n *Node) monotonicNow() time.Time { return time.Unix(0, n.cfg.Boottime()) }
-
-// alive reports whether the peer is connected and has responded within aliveFor.
-func (n *Node) alive(p *peer) bool {
-	_, connected := p.control.Peer()
-	last := p.lastReply.Load()
-	return connected && last != 0 && n.now().UnixNano()-last < n.scaled(aliveFor).Nanoseconds()
-}
 
 // knownPeer returns the peer with this node ID, or nil if there is none.
 func (n *forwarder) knownPeer(id string) *peer {

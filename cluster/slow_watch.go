@@ -78,21 +78,21 @@ func (w *slowWatch) ping(payload []byte) {
 		if p == nil {
 			continue
 		}
-		p.pulse.unanswered.Add(1)
+		p.presence.asked(sent)
 		err := p.lease.Start(callPing, payload, n.scaled(statusTimeout), func(reply []byte, err error) {
-			p.pulse.record(err)
+			p.presence.pinged(err)
 			switch took := n.now().Sub(sent); {
 			case took <= n.usualTimeout():
 			case took > n.scaled(pingsPerRound*pingEvery):
-				p.pings.noteLong()
+				p.presence.late.noteLong()
 			default:
-				p.pings.note()
+				p.presence.late.note()
 			}
 			w.hear(p, reply)
 		})
 		if err != nil {
-			p.pulse.record(err)
-			p.pings.note()
+			p.presence.pinged(err)
+			p.presence.late.note()
 		}
 	}
 }
@@ -135,16 +135,19 @@ func (w *slowWatch) endRound(contact discovery.Contact) {
 		if p == nil {
 			continue
 		}
-		if p.pings.endRound(); m.Leaves {
-			p.pings.forget()
+		if p.presence.late.endRound(); m.Leaves {
+			p.presence.late.forget()
 		}
-		unreachable := m.Epoch == 0 || !n.alive(p)
-		if unreachable && w.recent(p) == nil { // one that cannot be called may still call
+		switch {
+		case m.Epoch != 0 && n.alive(p):
+		case w.recent(p) == nil:
 			own.Silent = append(own.Silent, m.ID)
 			p.breaker.late.note()
-			p.pings.forget() // or it would be slow when it returns
+			p.presence.late.forget() // or it would be slow when it returns
+		case !n.alive(p):
+			own.Uncalled = append(own.Uncalled, m.ID)
 		}
-		if p.pings.lasts() {
+		if p.presence.late.lasts() {
 			own.Slow = append(own.Slow, m.ID)
 		}
 	}

@@ -101,10 +101,11 @@ func (c *Cluster) lateVerdict(m Member) activity.Verdict {
 		return activity.Verdict{}
 	}
 	v := activity.Verdict{Node: m.Name, Note: m.Slots == 0}
-	onlyRequests := true
+	onlyRequests, uncalled := true, true
 	for _, id := range waiting {
 		r := c.Reports[id]
 		onlyRequests = onlyRequests && !slices.Contains(r.Slow, m.ID) && !slices.Contains(r.Silent, m.ID)
+		uncalled = uncalled && slices.Contains(r.Uncalled, m.ID) // only so does m itself know
 		v.Waiting = append(v.Waiting, c.nameOf(id))
 	}
 	slices.Sort(v.Waiting)
@@ -119,7 +120,7 @@ func (c *Cluster) lateVerdict(m Member) activity.Verdict {
 		v.Cause = activity.BadLink
 		v.Advice = "Check its load, and the network and firewalls between these nodes. " +
 			"If only that link is bad, stop the node at one of its ends."
-	case !m.Alive:
+	case !m.Alive || uncalled:
 		v.Cause, v.Advice = activity.ClosedPort, "Open its bus port to the other members, or stop it."
 	default:
 		v.Cause, v.Advice = activity.SlowNode, "If rlserver top shows no flood or busy bucket, repair its machine or its network."

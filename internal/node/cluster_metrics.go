@@ -14,16 +14,13 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 	s := n.Standing()
 	c := admin.Cluster{
 		Mode: mode, ID: s.Cluster, Leader: s.Leader, Applied: s.Applied,
-		Rebalance: string(s.Rebalance), ToMove: int64(s.ToMove), Slowness: n.Slowness(), Difference: n.Difference(),
-		Verdicts: n.Verdicts(),
+		Rebalance: string(s.Rebalance), ToMove: int64(s.ToMove), Difference: n.Difference(), Verdicts: n.Verdicts(),
 	}
 	for _, m := range n.Members() {
-		this := m.ID == n.ID()
-		c.Leads = c.Leads || this && m.Leads
-		c.Members = append(c.Members, admin.Member{
-			Name: cmp.Or(m.Name, m.ID), Addr: m.Addr, This: this, Leads: m.Leads, Votes: m.Votes, Alive: m.Alive,
-			Drains: m.Draining(), Slots: int64(n.Owned(m.ID)), Lease: leaseInfo(n.LeaseOf(m.ID), this || m.Alive),
-		})
+		member := adminMember(m, n.Owned(m.ID))
+		member.This, member.Lease = m.ID == n.ID(), leaseInfo(n.LeaseOf(m.ID), m.Alive)
+		c.Leads = c.Leads || member.This && m.Leads
+		c.Members = append(c.Members, member)
 	}
 	if n.BusAddr() != "" {
 		c.Slots, c.Lapses, c.Drift = adminSlotRanges(n.Slots()), n.Lease().Lapses, n.ClockDrift()
@@ -44,18 +41,22 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 // gatewaySnapshot describes a gateway's cluster for the admin server.
 func gatewaySnapshot(g *cluster.Gateway) admin.Cluster {
 	view := g.View()
-	c := admin.Cluster{Mode: "gateway", ID: view.Cluster, Applied: view.Index, Slowness: g.Slowness(), Verdicts: g.Verdicts()}
+	c := admin.Cluster{Mode: "gateway", ID: view.Cluster, Applied: view.Index, Verdicts: g.Verdicts()}
 	for _, m := range g.Members() {
 		if m.Leads {
 			c.Leader = m.Name
 		}
-		c.Members = append(c.Members, admin.Member{
-			Name: m.Name, Addr: m.Addr, Leads: m.Leads, Votes: m.Votes, Alive: m.Alive,
-			Drains: m.Draining(), Slots: int64(g.Owned(m.ID)),
-		})
+		c.Members = append(c.Members, adminMember(m, g.Owned(m.ID)))
 	}
 	c.Slots = adminSlotRanges(g.Slots())
 	return c
+}
+
+func adminMember(m cluster.Member, slots int) admin.Member {
+	return admin.Member{
+		Name: cmp.Or(m.Name, m.ID), Addr: m.Addr, Leads: m.Leads, Votes: m.Votes,
+		Alive: m.Alive, Late: m.Late, Slow: m.Slow, Drains: m.Draining(), Slots: int64(slots),
+	}
 }
 
 func leaseInfo(l cluster.LeaseInfo, known bool) admin.Lease {

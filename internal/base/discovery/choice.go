@@ -21,7 +21,7 @@ type Member struct {
 
 	ID    string
 	Votes bool
-	Heard bool // it answers pings; always true for the judging node
+	Heard bool // it answers pings; for the judging node, those of the others
 	Gone  bool // it is known not to run: its port is closed, it has announced its stop, or it was declared down
 }
 

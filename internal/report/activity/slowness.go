@@ -2,12 +2,6 @@ package activity
 
 import "time"
 
-// Slowness is what one member or gateway knows about slow members. It has their names.
-type Slowness struct {
-	Late    []string // those that keep answering this node late or not at all, sorted
-	Drained string   // the one that the leader has drained for being slow
-}
-
 // Resources is what a member uses of its machine.
 type Resources struct {
 	Memory, MaxMemory int64         // for buckets, in bytes

@@ -1,13 +1,56 @@
 package cluster
 
 import (
+	"cmp"
+	"errors"
 	"math/bits"
 	"sync/atomic"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/background"
-	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/internal/base/system"
 )
+
+// presence is the one record of whether a peer is up. Pings and status calls write it. It is safe for concurrent use.
+type presence struct {
+	// waitsSince is the time, by forwarder.now, of the first call since the last reply, or 0. Silence counts from
+	// that call and not from the reply, so that a node that wakes from a pause does not take its peers for dead.
+	waitsSince atomic.Int64
+	portClosed atomic.Bool // the peer has refused a connection, and has answered no ping since
+	late       lateness    // of its replies to pings
+}
+
+func (r *presence) asked(now time.Time) { r.waitsSince.CompareAndSwap(0, now.UnixNano()) }
+
+func (r *presence) answered() { r.waitsSince.Store(0) }
+
+// pinged takes the result of a ping.
+func (r *presence) pinged(err error) {
+	if err == nil {
+		r.answered()
+		r.portClosed.Store(false)
+	} else if errors.Is(err, system.ErrConnRefused) {
+		r.portClosed.Store(true)
+	}
+}
+
+// answersWithin reports whether the peer has left no call unanswered for so long, times the multiplier.
+func (n *forwarder) answersWithin(p *peer, limit time.Duration) bool {
+	since := p.presence.waitsSince.Load()
+	return since == 0 || n.now().UnixNano()-since < n.scaled(limit).Nanoseconds()
+}
+
+// Alive reports whether a member is connected and answers this node within aliveFor. A member is alive to itself.
+func (n *forwarder) Alive(id string) bool { return id == n.log.ID() || n.alive(n.knownPeer(id)) }
+
+// alive is Alive for a peer, which may be nil.
+func (n *forwarder) alive(p *peer) bool {
+	if p == nil {
+		return false
+	}
+	_, connected := cmp.Or(p.control, p.decide).Peer() // a gateway has only the second
+	return connected && n.answersWithin(p, aliveFor)
+}
 
 // A peer keeps answering late if it was late in lateRounds of the last keptRounds, and in one of the last freshRounds.
 const (
@@ -73,23 +116,17 @@ func (n *forwarder) lateForRequests() (ids []string) {
 	return ids
 }
 
-// watchOwners runs until the gateway closes. A member has slowWatch instead.
+// watchOwners pings the members once a second, until the gateway closes. A member has slowWatch instead.
 func (g *Gateway) watchOwners() {
 	for g.ctx.Err() == nil {
 		background.Sleep(g.ctx, g.scaled(time.Second))
 		g.endCallRound()
-	}
-}
-
-// Slowness returns what this node knows about slow members.
-func (n *forwarder) Slowness() (s activity.Slowness) {
-	for _, m := range n.log.View().Members() {
-		if p := n.knownPeer(m.ID); p != nil && m.Epoch != 0 && (p.breaker.late.lasts() || p.pings.lasts()) {
-			s.Late = append(s.Late, m.Name)
-		}
-		if m.Slow {
-			s.Drained = m.Name
+		for _, m := range g.View().Members() {
+			if p := g.knownPeer(m.ID); p != nil {
+				p.presence.asked(g.now())
+				// Without a connection, the ping stays unanswered.
+				_ = p.decide.Start(callProbe, nil, g.scaled(statusTimeout), func(_ []byte, err error) { p.presence.pinged(err) })
+			}
 		}
 	}
-	return s
 }
