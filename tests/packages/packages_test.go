@@ -5,6 +5,8 @@ package packages_test
 import (
 	"crypto/x509"
 	"io/fs"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -152,8 +154,12 @@ func (p *project) runSuite(t *testing.T, command ...string) {
 	cert, key := servertest.KeyPair(t, authority, &x509.Certificate{DNSNames: []string{"client"}})
 	secure := servertest.FreeAddr(t)
 	server := startServer(t, append(files.Flags(true), "--tls-addr", secure)...)
+	web := httptest.NewServer(http.NotFoundHandler())
+	defer web.Close()
 	p.run(t, append([]string{
 		"env", "RLSERVER=" + server.Addr(), "RLSERVER_TLS=" + secure, "TLS_CA=" + files.CA,
+		"RLSERVER_OTHER_PASSWORD=" + startBareServer(t, "--password", "other-password").Addr(),
+		"RLSERVER_HTTP=" + web.Listener.Addr().String(),
 		"OTHER_CA=" + servertest.NewAuthority(t, "other").Files(t).CA,
 		"TLS_CERT=" + servertest.WriteFile(t, "client.crt", string(cert)),
 		"TLS_KEY=" + servertest.WriteFile(t, "client.key", string(key)),

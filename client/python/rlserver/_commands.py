@@ -133,8 +133,8 @@ def allow(key: str, limit: int | None, window: Window | None, options: AllowOpti
     return Ask("RL.ALLOW", words, cost, concurrency=algo == "concurrency", leaky=algo == "leaky-bucket")
 
 
-def pause(key: str, limit: int, window: Window, duration: Window, options: LimitOptions) -> Command | None:
-    """Return None for a duration of 0 or less, which is no pause."""
+def pause(key: str, limit: int, window: Window, duration: Window, options: LimitOptions) -> tuple[Ask, bytes | None]:
+    """Return the bucket and the duration. That is None for 0 or less, which is no pause."""
     refuse_unknown(options, LimitOptions)
     ask = allow(key, limit, window, cast(AllowOptions, options))
     if isinstance(duration, timedelta):
@@ -143,11 +143,11 @@ def pause(key: str, limit: int, window: Window, duration: Window, options: Limit
         duration = float(duration)
     if isinstance(duration, int | float) and duration <= MAX_PAUSE_SECONDS:
         if duration <= 0:
-            return None
+            return ask, None
         duration = f"{math.ceil(duration * 1000)}ms"
     if not isinstance(duration, str):
         raise InvalidError(f'duration must be seconds or a text such as "30s", at most 366 days, got {duration!r}')
-    return ["RL.ALLOW", *ask.arguments, "PAUSE", text("duration", duration)]
+    return ask, text("duration", duration)
 
 
 def check(client: str, options: CheckOptions) -> Ask:

@@ -28,13 +28,15 @@ class Hold:
         self._id = secrets.token_hex(16)
         self._ended = server.transport.Event()
         self._answered = False
+        self._local = False  # this process has charged its own bucket
 
     async def begin(self) -> Decision:
         """Decide the request and start to renew it, or raise DeniedError."""
         try:
             decision = await self._send(self._ask.command())
         except UnavailableError as error:
-            decision = self._server.fall_back(error)
+            decision = self._server.fall_back(self._ask, error)
+            self._local = decision.allowed and self._ask.name == "RL.ALLOW"
         except CancelledError:
             self.cancel()
             raise
@@ -73,6 +75,8 @@ class Hold:
             return
         end = self._final.command("END")
         self._ended.set()
+        if self._local:
+            self._server.local.settle(self._ask, self._final.cost)
         deadline = time.monotonic() + END_RETRY_SECONDS
         try:
             await self._send(end)

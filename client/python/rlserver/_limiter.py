@@ -42,7 +42,8 @@ class BaseLimiter:
         address is host:port, a URL such as redis://user:password@host:7379, or a list of these for the nodes or
         gateways of one cluster. rediss:// implies tls. The URLs must agree with each other and with the options.
         tls_ca, tls_cert and tls_key are the paths of PEM files, and imply tls. tls_ca replaces the system's
-        authorities. If the server is silent for timeout seconds, fail_open decides.
+        authorities. If the server is silent for timeout seconds, fail_open decides. With True, a limit that the caller
+        gives still holds in this limiter.
 
         A burst or a busy event loop delays decisions instead of failing open. The blocking Limiter opens four
         connections at a time, gives a TLS handshake five timeouts, and has no timeout for DNS. rediss:// turns on TLS
@@ -128,8 +129,7 @@ class Limiter(BaseLimiter):
         Neither timeout nor cancel interrupts a call to a node. A permanent block raises DeniedError with a wait_ms of
         -1. A call that is still held up behind a denied one at its timeout raises DeniedError with a wait of 100 ms.
         Calls with different attrs have no order, so pass costs in costs. After close, a waiting call raises
-        InvalidError within a second. A limiter does not remember its own pauses, so a call that has its place in a
-        leaky bucket's queue starts during a pause if no node answers.
+        InvalidError within a second.
         """
         ask = commands.allow_or_check(key, limit, window, options)
         return run(Waiter(self._server, ask, timeout, fail_open, cancel).wait(self._lines))
@@ -138,9 +138,9 @@ class Limiter(BaseLimiter):
         """Let no request for key pass for duration. Pauses do not add up, so one may be repeated after an error.
 
         duration is written like a window, and is rounded up to milliseconds. Zero or less is no pause. An outage raises
-        UnavailableError. A server that does not know PAUSE causes InvalidError, and charges nothing.
+        UnavailableError. While no node answers, this limiter obeys its own pauses, confirmed or not.
         """
-        run(self._server.pause(commands.pause(key, limit, window, duration, options)))
+        run(self._server.pause(*commands.pause(key, limit, window, duration, options)))
 
     def refund(
         self,
@@ -226,7 +226,7 @@ class AsyncLimiter(BaseLimiter):
     async def pause(
         self, key: str, limit: int, window: Window, duration: Window, **options: Unpack[LimitOptions]
     ) -> None:
-        await self._server.pause(commands.pause(key, limit, window, duration, options))
+        await self._server.pause(*commands.pause(key, limit, window, duration, options))
 
     async def refund(
         self,

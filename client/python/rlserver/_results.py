@@ -12,7 +12,7 @@ class InvalidError(LimiterError, ValueError):
 
 
 class AccessError(LimiterError):
-    """The password, a permission or a certificate is wrong."""
+    """The password, a permission, the TLS settings or the port is wrong."""
 
 
 class UnavailableError(LimiterError):

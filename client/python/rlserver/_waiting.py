@@ -9,8 +9,9 @@ from typing import Any
 
 from ._commands import Ask, flag, read_decision
 from ._lines import Lines
+from ._local import CLOSED_WAIT_MS
 from ._results import Decision, DeniedError, InvalidError, UnavailableError
-from ._server import CLOSED_WAIT_MS, Server
+from ._server import Server
 
 ASK_AGAIN_SECONDS = 1  # the longest sleep of a denied call; it holds up later calls, so it must notice a reset
 NAP_SECONDS = 1  # how soon a sleeping call notices that the limiter is closed
@@ -61,7 +62,7 @@ class Waiter:
                 self._refuse_futile(await self._decide(self._ask, "PEEK"))
             decision = await self._decide(self._ask)
         except UnavailableError as error:
-            decision = self._server.fall_back(error, self._fail_open)
+            decision = self._server.fall_back(self._ask, error, self._fail_open)
         self._refuse_futile(decision)
         return decision
 
@@ -96,7 +97,7 @@ class Waiter:
         try:
             peeked = await self._decide(replace(self._ask, cost=1), "PEEK")
         except UnavailableError:
-            return False
+            return self._server.local.pause_left(self._ask) > 0
         return not peeked.allowed and (peeked.wait_ms - 1) * peeked.limit > peeked.reset_ms
 
     async def _decide(self, ask: Ask, *options: str) -> Decision:

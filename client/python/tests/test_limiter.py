@@ -100,6 +100,19 @@ def test_tls(connect, secure):
         connect(address=secure["address"], tls=True).check("k")
 
 
+def test_mistake_in_the_address_or_tls_is_no_outage(connect, settings, secure):
+    for options in [
+        {"address": secure["address"]},
+        secure | {"address": settings["address"]},
+        secure | {"tls_cert": None, "tls_key": None},
+        {"address": os.environ["RLSERVER_HTTP"]},
+    ]:
+        limiter = connect(**options)
+        for _ in range(3):
+            with pytest.raises(AccessError):
+                limiter.allow("k", 1, "1s")
+
+
 def test_tls_ca_replaces_the_systems_authorities(connect, secure, monkeypatch):
     monkeypatch.setenv("SSL_CERT_FILE", secure["tls_ca"])
     assert not connect(**secure | {"tls_ca": None}).check("k").fallback
@@ -163,7 +176,7 @@ def test_call_without_id_is_sent_once(connect, relay, key, fault):
     relay.faults = [fault]
     limiter = connect(address=relay.address, timeout=1)
     assert limiter.allow(key, 100, "365d").fallback
-    eventually(lambda: limiter.allow("other", 7, "1s").limit == 7)
+    eventually(lambda: not limiter.allow("other", 7, "1s").fallback)
     assert remaining(connect(), key) == 99
 
 

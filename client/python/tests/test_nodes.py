@@ -30,6 +30,16 @@ def test_unsent_call_goes_to_the_next_server(connect, settings, relay, key):
     assert {remaining(direct, f"{key}-{i}") for i in range(30)} == {99}
 
 
+def test_server_that_refuses_the_login_is_skipped(connect, settings, relay, key):
+    refusing = os.environ["RLSERVER_OTHER_PASSWORD"]
+    limiter = connect(address=[refusing, relay.address])
+    assert charge_many(limiter, key) == 0
+    relay.loading = True
+    for i in range(10):
+        with pytest.raises(AccessError, match="password"):
+            limiter.allow(f"{key}-{i}", 100, "365d")
+
+
 @pytest.mark.parametrize("fault", ["drop", "mute"])
 def test_failed_server_is_skipped_until_it_answers(connect, settings, relay, key, fault):
     limiter = connect(address=[relay.address, settings["address"]], timeout=1)

@@ -94,7 +94,7 @@ def test_outage(connect, relay, key):
     limiter = connect(address=relay.address, fail_open=True)
     relay.faults += ["lose"] * 4
     with pytest.raises(UnavailableError):
-        limiter.pause(key, 1, 1, 1)
+        limiter.pause(key + "-other", 1, 1, 1)
     with pytest.raises(DeniedError, match="unavailable"):
         limiter.wait(key, 1, 1, timeout=0)
     assert limiter.wait(key, 1, 1, fail_open=True).fallback
