@@ -130,18 +130,9 @@ export function allow(key: string, limit: unknown, window: unknown, options: All
   return { name: "RL.ALLOW", words, cost, costs: {}, concurrency, leaky };
 }
 
-/** Returns undefined for a negative duration, as until a date in the past, which is no pause. */
-export function pause(
-  key: string,
-  limit: number,
-  window: Window,
-  duration: Window,
-  options: PauseOptions,
-): Command | undefined {
+export function pause(key: string, limit: number, window: Window, duration: Window, options: PauseOptions): [Ask, string] {
   refuseUnknown(options, ["burst", "algo"]);
-  const { words } = allow(key, limit, window, options);
-  const length = withUnit("duration", duration);
-  return /^-\d/.test(length) ? undefined : ["RL.ALLOW", ...words, "PAUSE", length];
+  return [allow(key, limit, window, options), withUnit("duration", duration)];
 }
 
 export function check(client: string, options: VisitOptions, ...more: string[]): Ask {

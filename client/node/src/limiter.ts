@@ -60,8 +60,7 @@ export class Limiter {
 
   /** Lets no request for `key` pass for `duration`. Pauses do not add up, so one may be repeated after an error. */
   async pause(key: string, limit: number, window: Window, duration: Window, options: PauseOptions = {}): Promise<void> {
-    const words = pause(key, limit, window, duration, options);
-    if (words) await this.#server.call(words);
+    await this.#server.pause(...pause(key, limit, window, duration, options));
   }
 
   /**

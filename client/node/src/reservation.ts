@@ -27,6 +27,7 @@ export class Hold {
   readonly #began = performance.now();
   #ended = false;
   #answered = false;
+  #local = false; // this process has charged its own bucket
   #assumedLease = ASSUMED_LEASE_MS;
   #lease?: number;
   #renewal?: NodeJS.Timeout;
@@ -38,11 +39,12 @@ export class Hold {
 
   /** Decides the request and starts to renew it, or throws a DeniedError. */
   async begin(): Promise<Reservation> {
-    const decision = await this.#send(command(this.#ask)).catch((error) => this.#server.fallBack(error));
+    const decision = await this.#send(command(this.#ask)).catch((error) => this.#server.fallBack(this.#ask, error));
     if (!decision.allowed) {
       if (decision.fallback) this.#undo();
       throw new DeniedError(decision);
     }
+    this.#local = decision.error !== undefined && this.#ask.name === "RL.ALLOW";
     const hint = this.#ask.concurrency ? decision.resetMs : decision.windowMs;
     this.#assumedLease = Math.min(hint || ASSUMED_LEASE_MS, ASSUMED_LEASE_MS);
     this.#renewLater();
@@ -53,11 +55,12 @@ export class Hold {
     if (this.#ended) return;
     this.#ended = true;
     clearTimeout(this.#renewal);
-    let end = command(this.#ask, "END"); // a wrong cost must not leave the units held
+    let ask = this.#ask; // a wrong cost must not leave the units held
     try {
-      end = command(withCosts(this.#ask, final), "END");
+      ask = withCosts(this.#ask, final);
     } finally {
-      await this.#end(end, performance.now() + END_RETRY_MS);
+      if (this.#local) this.#server.local.settle(this.#ask, ask.cost);
+      await this.#end(command(ask, "END"), performance.now() + END_RETRY_MS);
     }
   }
 

@@ -51,7 +51,7 @@ export class LimiterError extends Error {
 /** An argument is wrong. The call had no effect. */
 export class InvalidError extends LimiterError {}
 
-/** The password, a permission or a certificate is wrong. */
+/** The password, a permission, the TLS settings or the port is wrong. */
 export class AccessError extends LimiterError {}
 
 /** The server did not answer in time. It may still have charged the request. */

@@ -2,8 +2,9 @@
 import { inspect } from "node:util";
 import { type AllowOptions, type Ask, type CheckOptions, command, flag, present, readDecision } from "./commands.js";
 import type { Lines, Place } from "./lines.js";
+import { CLOSED_WAIT_MS } from "./local.js";
 import { type Decision, DeniedError, InvalidError, UnavailableError } from "./results.js";
-import { CLOSED_WAIT_MS, type Server } from "./server.js";
+import type { Server } from "./server.js";
 
 const ASK_AGAIN_MS = 1000; // the longest sleep of a denied call; it holds up later calls, so it must notice a reset
 const NAP_MS = 1000; // how soon a sleeping call notices that the limiter is closed
@@ -16,7 +17,7 @@ interface Patience {
    * share a signal. `events.setMaxListeners` raises that number.
    */
   signal?: AbortSignal;
-  /** Whether the request may go while no server answers. The default is false, whatever the limiter's option is. */
+  /** Whether the request may go in an outage, within a given limit. The default is false, whatever the limiter's is. */
   failOpen?: boolean;
 }
 
@@ -76,7 +77,7 @@ export class Waiter {
       decision = await this.#decide(this.ask);
     } catch (error) {
       this.#signal?.throwIfAborted();
-      decision = this.server.fallBack(error, this.#failOpen);
+      decision = this.server.fallBack(this.ask, error, this.#failOpen);
     }
     this.#refuseFutile(decision);
     return decision;
@@ -114,7 +115,7 @@ export class Waiter {
       return !peeked.allowed && (peeked.waitMs - 1) * peeked.limit > peeked.resetMs;
     } catch (error) {
       this.#signal?.throwIfAborted();
-      if (error instanceof UnavailableError) return false;
+      if (error instanceof UnavailableError) return this.server.local.pauseLeft(this.ask) > 0;
       throw error;
     }
   }

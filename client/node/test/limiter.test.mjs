@@ -146,6 +146,19 @@ test("TLS", async () => {
   }
 });
 
+test("a mistake in the address or TLS is no outage", async () => {
+  const ca = readFileSync(TLS_CA);
+  for (const [tls, address] of [
+    [false, RLSERVER_TLS],
+    [{ ca }, RLSERVER],
+    [{ ca }, RLSERVER_TLS],
+    [false, process.env.RLSERVER_HTTP],
+  ]) {
+    const refused = connect({ tls }, address);
+    for (let i = 0; i < 3; i++) await assert.rejects(refused.allow("k", 1, "1s"), AccessError, address);
+  }
+});
+
 test("an outage shows in the result and once in the log", async (t) => {
   const { address, listener } = await relay(t);
   await once(listener.close(), "close");
@@ -166,7 +179,7 @@ for (const fault of ["drop", "mute"]) {
     const key = randomUUID();
     const faulty = connect({ timeoutMs: 1000 }, (await relay(t, fault)).address);
     assert.ok((await faulty.allow(key, 100, "365d")).fallback);
-    await eventually(async () => (await faulty.allow("other", 7, "1s")).limit === 7);
+    await eventually(async () => !(await faulty.allow("other", 7, "1s")).fallback);
     assert.equal(await remaining(key), 99);
   });
 }
@@ -266,6 +279,14 @@ async function listen(t, host, port, serve) {
 test("the default timeout is 200 ms", async (t) => {
   const paused = connect({ timeoutMs: undefined }, `127.0.0.1:${await listen(t, "127.0.0.1", 0, () => {})}`);
   assert.match((await paused.check("k")).error.message, /no reply within 200 ms/);
+});
+
+test("a server that refuses the login is skipped", async (t) => {
+  const [key, proxy] = [randomUUID(), await relay(t)];
+  const both = connect({}, [process.env.RLSERVER_OTHER_PASSWORD, proxy.address]);
+  assert.equal(await chargeMany(both, key), 0);
+  proxy.loading = true;
+  for (let i = 0; i < 10; i++) await assert.rejects(both.allow(`${key}-${i}`, 100, "365d"), AccessError);
 });
 
 test("an unsent call goes to the next server", async (t) => {

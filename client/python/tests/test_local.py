@@ -6,6 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from rlserver import DeniedError, InvalidError, UnavailableError, _local
+from rlserver._commands import allow
+from rlserver._waiting import Waiter
 
 
 @pytest.fixture
@@ -97,3 +99,14 @@ def test_flood_frees_no_key(down, clock, monkeypatch):
     clock.now = 86_400
     assert passed(down, "k", 5, "15m") == 5
     assert len(down._server.local._buckets) == 1
+
+
+def test_queued_worker_notices_its_own_pause(down, monkeypatch):
+    async def sleep(*_):
+        down._server.local.pause(allow("k", 1, "1s", leaky), b"1h")
+
+    leaky = {"algo": "leaky-bucket", "burst": 5}
+    down.allow("k", 1, "1s", **leaky)
+    monkeypatch.setattr(Waiter, "_sleep", sleep)
+    with pytest.raises(DeniedError):
+        down.wait("k", 1, "1s", timeout=60, fail_open=True, **leaky)
