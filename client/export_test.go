@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/request/reservation"
@@ -75,4 +76,12 @@ func (c *Client) WaitingCalls() (calls, lines int) {
 		calls += line.Len()
 	}
 	return calls, len(c.lines.places)
+}
+
+// IsRefusedBy reports whether the node at addr has refused the client's last connection.
+func (c *Client) IsRefusedBy(addr string) bool {
+	c.nodes.mu.Lock()
+	defer c.nodes.mu.Unlock()
+	cause := c.nodes.known[addr].cause.Load()
+	return cause != nil && errors.Is(*cause, ErrAccess)
 }

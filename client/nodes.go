@@ -93,7 +93,7 @@ func (ns *nodes) get(addr string) (*node, error) {
 		if background.Sleep(ns.client.ctx, refreshPause) {
 			n.openBreaker(errNodeRemoved)
 			// Report the address as gone, unless it has rejoined the cluster in the meantime.
-			if ns.lookup(addr, "") == nil {
+			if other, _ := ns.lookup(addr, ""); other == nil {
 				n.events.NodeGone(addr)
 			}
 		}
@@ -166,8 +166,12 @@ func (ns *nodes) do(ctx context.Context, name, key string, args []string) (rueid
 	if ok {
 		if addr, moved := refused.IsMoved(); moved {
 			ns.requestRefresh()
-			if n := ns.lookup(addr, n.addr); n != nil {
-				reply, err = n.do(ctx, command())
+			owner, cause := ns.lookup(addr, n.addr)
+			if errors.Is(cause, ErrAccess) {
+				return reply, cause
+			}
+			if owner != nil {
+				reply, err = owner.do(ctx, command())
 				refused, ok = rueidis.IsRedisErr(err)
 			}
 		}
@@ -220,15 +224,19 @@ func (ns *nodes) lastFailure() error {
 	return failure
 }
 
-// lookup returns the node at addr, or nil if that node is unknown or down. If addr has no host, the
-// host of the address from is used.
-func (ns *nodes) lookup(addr, from string) *node {
+// lookup returns the node at addr, or nil and the reason if that node is unknown or down. If addr has no
+// host, the host of the address from is used.
+func (ns *nodes) lookup(addr, from string) (*node, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	if n := ns.known[withDefaultHost(addr, from)]; n != nil && n.up.Load() {
-		return n
+	n := ns.known[withDefaultHost(addr, from)]
+	if n == nil {
+		return nil, errNodeRemoved
 	}
-	return nil
+	if cause := n.cause.Load(); cause != nil && !n.up.Load() {
+		return nil, *cause
+	}
+	return n, nil
 }
 
 func withDefaultHost(addr, from string) string {

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"net/http"
@@ -131,5 +132,39 @@ func TestRevokedPassword(t *testing.T) {
 	eventually(t, "a new connection", func() bool { return c.NodesUp() == 1 })
 	if d := timedAllow(t, c); d.Source != client.Counted {
 		t.Errorf("after the password has come back: %+v", d)
+	}
+}
+
+// TestOneNodeRefuses checks that the other nodes decide the keys of a node that has lost the password. Nodes that
+// redirect cannot, so these keys get an error.
+func TestOneNodeRefuses(t *testing.T) {
+	servertest.Long(t)
+	t.Parallel()
+	for name, redirect := range map[string]bool{"forwarding": false, "redirecting": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			file := servertest.WriteFile(t, "password", "old-password")
+			nodes := newCluster(t, "--password-file", file, "--redirect="+strconv.FormatBool(redirect))
+			c := newClient(t, client.Options{Addrs: []string{nodes[0].addr, nodes[1].addr, nodes[2].addr}, Password: "old-password"})
+			bucket := client.Bucket{}
+			ask := func() (client.Decision, error) { return c.Allow(t.Context(), bucket.Key, client.PerHour(1_000_000)) }
+			eventually(t, "a key of the third node", func() bool {
+				bucket.Key = rand.Text()
+				_, _ = ask()
+				usage, _, _ := c.Inspect(t.Context(), bucket)
+				return usage.Owner == "n3"
+			})
+			servertest.ReplaceFile(t, file, []byte("new-password"))
+			nodes[2].signal(t, syscall.SIGHUP)
+			eventually(t, "the refusal", func() bool {
+				_, _ = ask()
+				return c.IsRefusedBy(nodes[2].addr)
+			})
+			d, err := ask()
+			counted := err == nil && d.Source == client.Counted
+			if counted == redirect || errors.Is(err, client.ErrAccess) != redirect {
+				t.Errorf("%+v, %v", d, err)
+			}
+		})
 	}
 }
