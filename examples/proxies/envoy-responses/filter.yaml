@@ -13,7 +13,7 @@
 #   of the pattern.
 # - If a policy applies too, the response has each rate limit header twice. The first shows the rule before its refund.
 # - A login or a request with an API key takes three calls to rlserver instead of one.
-# - If this filter gets no decision, as with a wrong password, the request passes and the access log does not mark it.
+# - If this filter gets no answer, the request passes and the access log does not mark it.
 - name: responses
   typed_config:
     "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit

@@ -30,7 +30,7 @@ static_resources:
                 # A WebSocket counts as one request. Do not add h2c, because Envoy would not see the requests in it.
                 upgrade_configs:
                   - upgrade_type: websocket
-                # The decision is allowed, denied or unchecked. An unchecked request with the
+                # The decision is allowed, denied, refused or unchecked. An unchecked request with the
                 # status 429 and the flag RL was above the ceiling.
                 access_log:
                   - name: envoy.access_loggers.file
@@ -48,6 +48,14 @@ static_resources:
                           response_flags: "%RESPONSE_FLAGS%"
                           decision: "%DYNAMIC_METADATA(envoy.filters.http.ratelimit:decision)%"
                           policy: "%DYNAMIC_METADATA(envoy.filters.http.ratelimit:policy)%"
+                # If rlserver refuses Envoy's password, visitors get 500 in place of 429.
+                local_reply_config:
+                  mappers:
+                    - filter:
+                        metadata_filter:
+                          matcher: {filter: envoy.filters.http.ratelimit, path: [{key: decision}], value: {string_match: {exact: refused}}}
+                          match_if_key_not_found: false
+                      status_code: 500
                 route_config:
                   # With these headers, a visitor could make the application serve another path than rlserver got.
                   request_headers_to_remove:
@@ -85,7 +93,7 @@ static_resources:
                       domain: shop
                       # A flood could outlast a short timeout, and would then pass.
                       timeout: 60s
-                      # Requests pass while rlserver is unavailable or refuses the password. With true, they get 500.
+                      # Requests pass while rlserver is unavailable. With true, they get 500.
                       failure_mode_deny: false
                       # Each list of actions is a descriptor, which Envoy drops if one of its values is missing.
                       # Add client or tier only from a header that your own authentication overwrites.

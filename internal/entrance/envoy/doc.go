@@ -11,7 +11,7 @@
 // and authz_reply.go only translate.
 //
 // Envoy lets a visitor pass after an error. So nothing that a visitor can put into a request of up
-// to 4 MiB causes one.
+// to 4 MiB causes one, and Envoy gets a denial if its password or its rights are wrong.
 //
 // A change needs a case in tests/envoy/testdata.
 package envoy

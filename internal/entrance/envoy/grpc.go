@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"runtime/debug"
+	"strings"
 	"time"
 
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -41,13 +42,24 @@ func (s *Server) handleShouldRateLimit(_ any, ctx context.Context, _ func(any) e
 		return nil, context.Canceled
 	}
 	s.cfg.OnReply(grpcRoute, httpStatus(response, err))
-	if err != nil {
-		if p, ok := peer.FromContext(ctx); ok {
-			s.cfg.OnRefusal.Report(p.Addr.String(), err)
-		}
-		return nil, grpcError(err)
+	if err == nil {
+		return response, nil
 	}
-	return response, nil
+	if p, ok := peer.FromContext(ctx); ok {
+		s.cfg.OnRefusal.Report(p.Addr.String(), err)
+	}
+	refused := errors.Is(err, access.ErrUnauthenticated) || errors.Is(err, access.ErrForbidden)
+	if refused && fromEnvoy(ctx) {
+		return refusal(), nil
+	}
+	return nil, grpcError(err)
+}
+
+// fromEnvoy reports whether a call comes from Envoy. Its envoy_grpc sends no User-Agent, unlike gRPC's libraries,
+// and its google_grpc is the library for C++.
+func fromEnvoy(ctx context.Context) bool {
+	agent := header(ctx, "user-agent")
+	return agent == "" || strings.Contains(agent, "grpc-c++/") || wantsMetadata(ctx)
 }
 
 func (s *Server) answerGRPC(ctx context.Context) (_ *rls.RateLimitResponse, err error) {

@@ -71,6 +71,23 @@ func TestRefusedCallsChargeNothing(t *testing.T) {
 	})
 }
 
+func TestFromEnvoy(t *testing.T) {
+	for _, c := range []struct {
+		pairs []string
+		want  bool
+	}{
+		{nil, true},
+		{[]string{"user-agent", "shop grpc-c++/1.62.1 grpc-c/39.0.0 (linux; chttp2)"}, true},
+		{[]string{"user-agent", "grpc-go/1.62.1", "rlserver-metadata", "decision"}, true},
+		{[]string{"user-agent", "grpc-go/1.62.1"}, false},
+		{[]string{"user-agent", "grpc-python/1.62.1 grpc-c/39.0.0 (linux; chttp2)"}, false},
+	} {
+		if got := fromEnvoy(metadata.NewIncomingContext(t.Context(), metadata.Pairs(c.pairs...))); got != c.want {
+			t.Errorf("%q: got %t", c.pairs, got)
+		}
+	}
+}
+
 func TestJSONChecksTheDomain(t *testing.T) {
 	if status, _, err := newTestNode(t, shop).JSON(t.Context(), onlyKey("shop"), strings.NewReader(ada), -1); status != 403 || err == nil {
 		t.Errorf("got %d, %v; want 403", status, err)

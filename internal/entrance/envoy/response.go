@@ -5,8 +5,10 @@ import (
 	"math"
 	"time"
 
+	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
@@ -23,6 +25,17 @@ func denyExcessive(response *rls.RateLimitResponse, err error) (*rls.RateLimitRe
 		return &rls.RateLimitResponse{OverallCode: codeOver}, nil
 	}
 	return response, err
+}
+
+// refusal returns the denial for an Envoy that lacks a password or a right. Envoy would take an error for an
+// outage, and let the request pass. Visitors can read the denial, so it does not give the reason.
+func refusal() *rls.RateLimitResponse {
+	return &rls.RateLimitResponse{
+		OverallCode:          codeOver,
+		ResponseHeadersToAdd: []*core.HeaderValue{{Key: "X-Ratelimit-Refused", Value: "true"}},
+		RawBody:              []byte("The proxy may not ask for this decision; rlserver status has the reason.\n"),
+		DynamicMetadata:      &structpb.Struct{Fields: map[string]*structpb.Value{"decision": structpb.NewStringValue("refused")}},
+	}
 }
 
 // statusParts holds the messages of one descriptor's status, so that they need one allocation.
