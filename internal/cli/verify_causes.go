@@ -22,10 +22,12 @@ func (v *verification) whyUncounted(ctx context.Context, one visit) []string {
 		return []string{"The exemption " + strings.Join(names, " or ") + " lifts all limits for this request. Choose another URL or another machine."}
 	}
 	switch {
+	case one.header.Get("X-Ratelimit-Refused") != "":
+		return []string{"The proxy's password for rlserver is wrong, or its user lacks a right."}
 	case one.status == http.StatusTooManyRequests:
 		return []string{denialCause(one), noQueryCause}
 	case one.header.Get("X-Ratelimit-Unchecked") != "":
-		return []string{"The proxy cannot reach its gateway, and lets requests pass. Start the service rlserver-gateway on its machine."}
+		return []string{"The proxy reaches no gateway or node, and lets requests pass. Start the service rlserver-gateway on its machine."}
 	case one.header.Get("Age") != "":
 		return []string{"A cache in front of the check has answered, and ignores the query. Choose a URL that is not cached."}
 	case one.header.Get("Ratelimit-Policy") != "":
@@ -62,7 +64,7 @@ func causesByStatus(one visit, passed []string) []string {
 	)
 	switch status := one.status; {
 	case status == http.StatusInternalServerError:
-		return []string{"The proxy's password for rlserver is wrong, or the proxy fails closed and cannot reach its gateway.", appFails}
+		return []string{"The proxy's password for rlserver is wrong, or the proxy fails closed and cannot reach rlserver.", appFails}
 	case status > http.StatusInternalServerError:
 		return []string{"The proxy fails closed, and its gateway or the nodes are down or starting.", appFails}
 	case status == http.StatusBadRequest:

@@ -22,7 +22,6 @@ func TestExtAuthz(t *testing.T) {
 		checkEnvoyDecisions(t, raw)
 		raw.expect(t, request{line: "GET /pages/1", headers: keys("a", "b")}, http.StatusBadRequest)
 	})
-	t.Run("wrong password", func(t *testing.T) { checkWrongPassword(t, extAuthz().start(t, node.GRPCAddr, "change-me", "wrong")) })
 
 	hasty := extAuthz().withTimeouts().start(t, node.GRPCAddr)
 	t.Run("a late turn", func(t *testing.T) {
@@ -33,13 +32,7 @@ func TestExtAuthz(t *testing.T) {
 		defer node.Signal(t, syscall.SIGCONT)
 		expectNoLimits(t, hasty, expectStatus(t, hasty, login(), http.StatusOK))
 	})
-	awaitAbandoned(t, node, "ops", "grpc-addr", 1)
-	node.Stop(t)
-	t.Run("rlserver is down", func(t *testing.T) {
-		expectNoLimits(t, s, expectStatus(t, s, login(), http.StatusOK))
-		closed := extAuthz().start(t, node.GRPCAddr, "failure_mode_allow: true", "failure_mode_allow: false")
-		closed.expect(t, login(), http.StatusForbidden)
-	})
+	awaitAbandoned(t, node, "grpc-addr", 1)
 }
 
 // checkEnvoyDecisions is checkDecisions for ext_authz, without the upgrades, which these configurations do not allow.

@@ -17,6 +17,8 @@ func TestOwnDenial(t *testing.T) {
 		"if ($rl_status ~ 403$) { return 429; }", denialExample(t, "nginx", "return", 0),
 	}
 	caddyEdit := []string{"header_up Authorization", denialExample(t, "caddyfile", "respond", 0) + "header_up Authorization"}
+	_, mapper, _ := strings.Cut(denialExample(t, "yaml", "local_reply", 16), "mappers:")
+	mapperEdit := []string{"status_code: 500", "status_code: 500" + mapper}
 	envoyEdit := []string{"use_remote_address: true", "use_remote_address: true" + denialExample(t, "yaml", "local_reply", 16)}
 	traefikEdit := []string{
 		"\n    no-upgrade:", denialExample(t, "yaml", "statusRewrites", 4) + "\n    no-upgrade:",
@@ -33,7 +35,7 @@ func TestOwnDenial(t *testing.T) {
 		"nginx":        {nginx(), node.HTTPAddr, nginxEdit, body},
 		"caddy":        {caddy(), node.HTTPAddr, caddyEdit, body},
 		"recent caddy": {recentCaddy(), node.HTTPAddr, caddyEdit, body},
-		"envoy":        {envoy(), node.GRPCAddr, envoyEdit, body},
+		"envoy":        {envoy(), node.GRPCAddr, mapperEdit, body},
 		"ext_authz":    {extAuthz(), node.GRPCAddr, envoyEdit, body},
 		"traefik":      {traefik(), gateway.HTTPAddr, traefikEdit, `"GET /slow-down"`}, // the application echoes its request
 	} {

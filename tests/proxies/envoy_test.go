@@ -100,23 +100,6 @@ func TestEnvoyWithoutAnswers(t *testing.T) {
 	expectDecisions("after rlserver was down")
 }
 
-func TestEnvoyWithWrongPassword(t *testing.T) {
-	t.Parallel()
-	node := startEnvoyNode(t, servertest.FreeAddr(t), "another-password")
-	open := envoy().start(t, node.GRPCAddr)
-	expectNoLimits(t, open, expectStatus(t, open, login(), http.StatusOK))
-	_, status := servertest.HTTPGet(t, "http://"+node.AdminAddr+"/v1/status", "ops", "ops-secret")
-	if !strings.Contains(status, "refused the user proxy from 127.0.0.1 on --grpc-addr") {
-		t.Errorf("the status lacks the refused login: %.500s", status)
-	}
-	checkWrongPassword(t, envoy().start(t, node.GRPCAddr, failClosed()...))
-
-	// The health checks have no password.
-	right := strings.TrimPrefix(basic("proxy:another-password"), "Authorization: Basic ")
-	s := envoy().start(t, node.GRPCAddr, "cHJveHk6Y2hhbmdlLW1l", right)
-	expectStatus(t, s, login(), http.StatusTooManyRequests)
-}
-
 func TestEnvoyWithTLS(t *testing.T) {
 	t.Parallel()
 	const authority = "/etc/envoy/rlserver-ca.crt"

@@ -143,15 +143,13 @@ func (c *cluster) startSites(t *testing.T) map[string]*site {
 	return sites
 }
 
-// startProxy starts a proxy as its example says: with its timeouts, and with the nodes, the gateway or both.
+// startProxy starts a proxy as its example says: with its timeouts, and with the nodes and the gateway.
 func (c *cluster) startProxy(t *testing.T, p proxy, edits ...string) *site {
 	t.Helper()
 	servertest.Need(t, p.probe...)
-	limiters := c.gateway.HTTPAddr
+	limiters := c.addresses(func(n *harness.Node) string { return n.HTTPAddr })
 	if p.speaksGRPC() {
 		limiters = c.addresses(func(n *harness.Node) string { return n.GRPCAddr })
-	} else if p.name == "nginx" {
-		limiters = c.addresses(func(n *harness.Node) string { return n.HTTPAddr })
 	}
 	return p.withTimeouts().start(t, limiters, append(edits, initGateway, c.gateway.HTTPAddr)...)
 }

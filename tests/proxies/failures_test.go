@@ -3,7 +3,6 @@ package proxies_test
 import (
 	"net/http"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
@@ -92,6 +91,14 @@ func checkOddRequests(t *testing.T, s *site) {
 	}
 }
 
+// awaitOutage waits until the health checks of Caddy or Traefik have found all nodes down. Until then, they answer 502.
+func (s *site) awaitOutage(t *testing.T) {
+	t.Helper()
+	servertest.Eventually(t, s.name+" knows of the outage", func() bool {
+		return s.send(t, request{line: "GET /"}).status != http.StatusBadGateway
+	})
+}
+
 // awaitOnlyDenials waits until a proxy asks only the node of startNode, although it knows another.
 func awaitOnlyDenials(t *testing.T, s *site) {
 	t.Helper()
@@ -122,48 +129,10 @@ func TestStoppingNodeIsAvoided(t *testing.T) {
 	}
 }
 
-// TestNginxAsksTheNodes checks that no request passes unchecked, or is charged twice, while nginx's gateway fails.
-func TestNginxAsksTheNodes(t *testing.T) {
-	t.Parallel()
-	servertest.Need(t, nginx().probe...)
-	gateway, node := startGateway(t)
-	s := nginx().start(t, node.HTTPAddr, initGateway, gateway.HTTPAddr, nginxTimeout, "_timeout 2s")
-	expectDecisions := func(t *testing.T) {
-		t.Helper()
-		var allowed, denied response // an error leaves the status 0
-		var both sync.WaitGroup      // so that they wait for the timeouts together
-		both.Go(func() { allowed, _ = s.try(request{line: "GET /pages/1"}) })
-		both.Go(func() { denied, _ = s.try(login()) })
-		both.Wait()
-		if !allowed.passed() || denied.status != http.StatusTooManyRequests {
-			t.Errorf("got %d and %d, want the application's response and 429", allowed.status, denied.status)
-		}
-		expectLimits(t, s, allowed, "pages", "1000")
-		expectLimits(t, s, denied, "login", "1")
-	}
-
-	t.Run("the gateway hangs", func(t *testing.T) {
-		gateway.Signal(t, syscall.SIGSTOP)
-		defer gateway.Signal(t, syscall.SIGCONT)
-		expectDecisions(t)
-	})
-	awaitAbandoned(t, gateway, "", "http-addr", 4) // nginx has sent it each check twice
-
-	gateway.Stop(t)
-	t.Run("the gateway is down", expectDecisions)
-
-	harness.NewNode(t, "starting").Start(t, "--join", servertest.FreeAddr(t), "--http-addr", gateway.HTTPAddr)
-	servertest.AwaitListener(t, gateway.HTTPAddr, nil)
-	t.Run("the gateway's port answers 503", expectDecisions)
-
-	operator(t, node).Expect(t, "RL.CHECK 127.0.0.1 ENDPOINT /pages/1 COST 0", "[:1 :1000 :997")
-}
-
-// awaitAbandoned reads the metrics as user, which is "ops" or, for a server without passwords, "".
-func awaitAbandoned(t *testing.T, node *harness.Server, user, door string, want int64) {
+func awaitAbandoned(t *testing.T, node *harness.Server, door string, want int64) {
 	t.Helper()
 	servertest.Eventually(t, "the node counts the abandoned requests", func() bool {
-		_, metrics := servertest.HTTPGet(t, "http://"+node.AdminAddr+"/metrics", user, "ops-secret")
+		_, metrics := servertest.HTTPGet(t, "http://"+node.AdminAddr+"/metrics", "ops", "ops-secret")
 		return harness.NumberAfter(metrics, `rlserver_abandoned_requests_total{door="`+door+`"}`) >= want
 	})
 }

@@ -82,6 +82,23 @@ func TestFlood(t *testing.T) {
 	}
 }
 
+// TestFloodWithoutGateway checks that Caddy and Traefik do not take busy nodes for failed ones.
+func TestFloodWithoutGateway(t *testing.T) {
+	if os.Getenv("RLSERVER_TEST_FLOOD") == "" {
+		t.Skip("make test-flood runs this test")
+	}
+	servertest.BeforeRelease(t)
+	shareFileLimit(t)
+	const limit = 100
+	d := newDeployment(t)
+	c := startFloodedCluster(t, limit, d.tlsFlags()...)
+	c.gateway.Stop(t)
+	f := flood{conns: 4000, streams: 1, rounds: 3, addresses: 1, varied: true}
+	for i, p := range []proxy{d.caddy(t, caddy()), d.caddy(t, recentCaddy()), d.traefik(t)} {
+		t.Run(p.name, func(t *testing.T) { f.check(t, c.startProxy(t, p), 1+i, limit) })
+	}
+}
+
 // checkAll floods one proxy after the other, in front of nodes with the given flags.
 func (f flood) checkAll(t *testing.T, proxies map[string]proxy, limit int, starved bool, flags ...string) {
 	t.Helper()

@@ -53,6 +53,11 @@ func (d deployment) envoy(t *testing.T) proxy {
 	return d.configure(t, extAuthz(), "--proxy", "envoy", "--listen", "127.0.0.1:8080")
 }
 
+func (d deployment) traefik(t *testing.T) proxy {
+	t.Helper()
+	return d.configure(t, traefik(), "--proxy", "traefik", "--listen", "127.0.0.1:8080")
+}
+
 // nginx returns a site that passes on every upgrade, as nginx's manual shows.
 func (d deployment) nginx(t *testing.T) proxy {
 	t.Helper()
@@ -111,12 +116,16 @@ func TestIncludedParts(t *testing.T) {
 		"nginx without its gateway": {d.nginx(t), servertest.FreeAddr(t), append(d.tlsFlags(), "--grpc-addr", "127.0.0.1:0")},
 		"caddy":                     {proxy: d.caddy(t, caddy())},
 		"recent caddy":              {proxy: d.caddy(t, recentCaddy())},
+		"caddy without its gateway": {d.caddy(t, caddy()), servertest.FreeAddr(t), append(d.tlsFlags(), "--grpc-addr", "127.0.0.1:0")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			servertest.Need(t, c.probe...)
 			node := startNode(t, servertest.FreeAddr(t), examplePassword, c.flags...)
 			s := c.start(t, node.HTTPAddr, initGateway, cmp.Or(c.gateway, node.HTTPAddr))
 			checkDecisions(t, s)
+			if name == "caddy without its gateway" { // a failed check must not count as an outage
+				checkOddRequests(t, s)
+			}
 			node.Stop(t)
 			checkOpen(t, s)
 		})
@@ -129,8 +138,19 @@ func TestProxiesVerifyNodes(t *testing.T) {
 	servertest.Need(t, nginx().probe...)
 	own, other := newDeployment(t), newDeployment(t)
 	node := startEnvoyNode(t, servertest.FreeAddr(t), examplePassword, own.tlsFlags()...)
+	withoutGateway := func(p proxy) *site {
+		servertest.Need(t, p.probe...)
+		s := p.start(t, node.HTTPAddr, initGateway, servertest.FreeAddr(t))
+		s.awaitOutage(t)
+		return s
+	}
+	expectStatus(t, withoutGateway(own.traefik(t)), login(), http.StatusTooManyRequests)
+	if got := withoutGateway(other.traefik(t)).send(t, login()); got.status < http.StatusBadGateway {
+		t.Errorf("Traefik got %d from a node of another CA", got.status)
+	}
 	for d, want := range map[deployment]int{own: http.StatusTooManyRequests, other: http.StatusOK} {
-		expectStatus(t, d.nginx(t).start(t, node.HTTPAddr, initGateway, servertest.FreeAddr(t)), login(), want)
+		expectStatus(t, withoutGateway(d.nginx(t)), login(), want)
+		expectStatus(t, withoutGateway(d.caddy(t, recentCaddy())), login(), want)
 		expectStatus(t, d.envoy(t).start(t, node.GRPCAddr), login(), want)
 	}
 }

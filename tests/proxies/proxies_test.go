@@ -5,14 +5,12 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
-// examplePassword is the password of the user proxy in the configurations of nginx and Caddy.
+// examplePassword is the password of the user proxy in the configurations of the proxies.
 const examplePassword = "change-me"
 
 func TestNginxAndCaddy(t *testing.T) {
@@ -26,13 +24,6 @@ func TestNginxAndCaddy(t *testing.T) {
 			checkDecisions(t, s)
 			t.Run("odd requests", func(t *testing.T) { checkOddRequests(t, s) })
 			t.Run("late answers", func(t *testing.T) { checkLateAnswers(t, p, node) })
-
-			node.Stop(t)
-			t.Run("rlserver is down", func(t *testing.T) { checkOpen(t, s) })
-
-			startNode(t, node.HTTPAddr, "another-password")
-			servertest.Eventually(t, "the proxy asks rlserver again", func() bool { return !s.send(t, login()).passed() })
-			t.Run("wrong password", func(t *testing.T) { checkWrongPassword(t, s) })
 		})
 	}
 }
@@ -45,33 +36,12 @@ func TestTraefik(t *testing.T) {
 	checkDecisions(t, s)
 	t.Run("odd requests", func(t *testing.T) { checkOddRequests(t, s) })
 
-	t.Run("the gateway hangs", func(t *testing.T) {
-		gateway.Signal(t, syscall.SIGSTOP)
-		defer gateway.Signal(t, syscall.SIGCONT) // the later checks need the gateway even if this one fails
-		answered := make(chan response, 1)
-		go func() {
-			got, _ := s.try(request{line: "GET /login"}) // an error leaves the status 0
-			answered <- got
-		}()
-		servertest.Always(t, 500*time.Millisecond, "Traefik waits", func() bool { return len(answered) == 0 })
-		gateway.Signal(t, syscall.SIGCONT)
-		if got := <-answered; got.status != http.StatusTooManyRequests {
-			t.Errorf("got %d %s, want 429", got.status, got.body)
-		}
-	})
-
 	node.Stop(t)
 	t.Run("the cluster is down", func(t *testing.T) {
 		if got := s.send(t, request{line: "GET /pages/1"}); !got.passed() {
 			t.Errorf("got %d %s, want the application's response", got.status, got.body)
 		}
 	})
-
-	gateway.Stop(t)
-	t.Run("the gateway is down", func(t *testing.T) { s.expect(t, request{line: "GET /pages/1"}, http.StatusInternalServerError) })
-
-	startNode(t, gateway.HTTPAddr, "another-password")
-	t.Run("wrong password", func(t *testing.T) { checkWrongPassword(t, s) })
 }
 
 // TestFailClosed makes the changes that the comments in the configurations describe.
@@ -83,8 +53,9 @@ func TestFailClosed(t *testing.T) {
 		want  int
 	}{
 		{nginx(), []string{"=204;", "=500;"}, http.StatusInternalServerError},
-		{caddy(), []string{"http://:9377 {", "(unused) {"}, http.StatusBadGateway},
-		{recentCaddy(), []string{"http://:9377 {", "(unused) {"}, http.StatusBadGateway},
+		{caddy(), []string{"http://:9376 {", "(unused) {"}, http.StatusBadGateway},
+		{recentCaddy(), []string{"http://:9376 {", "(unused) {"}, http.StatusBadGateway},
+		{extAuthz(), []string{"failure_mode_allow: true", "failure_mode_allow: false"}, http.StatusForbidden},
 	} {
 		t.Run(c.proxy.name, func(t *testing.T) {
 			servertest.Need(t, c.proxy.probe...)
@@ -94,7 +65,7 @@ func TestFailClosed(t *testing.T) {
 	}
 }
 
-// TestSingleNode shortens the lists of nodes, and lets the node replace nginx's gateway, as the guides describe.
+// TestSingleNode shortens the lists of nodes, and lets the node replace the gateway, as the guides describe.
 func TestSingleNode(t *testing.T) {
 	t.Parallel()
 	node := startEnvoyNode(t, servertest.FreeAddr(t), examplePassword)
@@ -103,6 +74,7 @@ func TestSingleNode(t *testing.T) {
 		edits = append(edits, "server 127.0.0.1:938"+i, "#",
 			"- endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 1038"+i, "#")
 	}
+	edits = append(edits, " 127.0.0.1:9380 127.0.0.1:9381", "")
 	var sites []*site
 	for _, p := range []proxy{nginx(), caddy(), recentCaddy()} {
 		servertest.Need(t, p.probe...)
@@ -114,6 +86,7 @@ func TestSingleNode(t *testing.T) {
 	}
 	node.Stop(t)
 	for _, s := range sites {
+		s.awaitOutage(t)
 		expectStatus(t, s, login(), http.StatusOK)
 	}
 }
@@ -129,6 +102,7 @@ func TestNginxDenyRule(t *testing.T) {
 // checkOpen checks that a visitor without units reaches the application.
 func checkOpen(t *testing.T, s *site) {
 	t.Helper()
+	s.awaitOutage(t)
 	for range 2 {
 		got := s.send(t, request{line: "POST /login", body: "user=ada"})
 		if got.status != http.StatusOK || got.app.BodyHash != hash("user=ada") {
@@ -138,18 +112,6 @@ func checkOpen(t *testing.T, s *site) {
 	}
 	checkCrash(t, s)
 	checkUpgrades(t, s)
-}
-
-// checkWrongPassword checks that the proxy neither fails open nor asks visitors to log in, and that
-// a visitor's own password does not reach rlserver.
-func checkWrongPassword(t *testing.T, s *site) {
-	t.Helper()
-	for _, headers := range [][]string{nil, {basic("ops:ops-secret")}} {
-		got := s.expect(t, request{line: "GET /pages/1", headers: headers}, http.StatusInternalServerError)
-		if challenge := got.header.Get("WWW-Authenticate"); challenge != "" {
-			t.Errorf("the visitor got the challenge %q", challenge)
-		}
-	}
 }
 
 func basic(credentials string) string {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
@@ -68,6 +69,9 @@ func TestCaddyKeepsPathsClosed(t *testing.T) {
 		t.Helper()
 		for text, passes := range map[string]bool{importOutage + caddySite(routes): true, caddySite(routes): false} {
 			s := startCaddy(t, p, servertest.FreeAddr(t), text)
+			if passes {
+				s.awaitOutage(t)
+			}
 			for _, path := range []string{"/api/admin/users", "/api/debug", "/api/internal", "/other"} {
 				if got, _ := s.try(request{line: "GET " + path, from: "127.0.1.1"}); got.passed() { // abort causes an error
 					t.Errorf("%s has reached the application through:\n%s", path, text)
@@ -110,7 +114,8 @@ func TestCaddyChargesOnce(t *testing.T) {
 	})
 }
 
-// TestCaddyPassesOnlyAfterARefusal makes connections fail for other reasons, as a flood can.
+// TestCaddyPassesOnlyAfterARefusal makes connections to the gateway fail for other reasons, as a flood can.
+// No node is ready, because Caddy expects TLS.
 func TestCaddyPassesOnlyAfterARefusal(t *testing.T) {
 	t.Parallel()
 	text := importOutage + caddySite(importCheck+"reverse_proxy 127.0.0.1:9000")
@@ -120,11 +125,12 @@ func TestCaddyPassesOnlyAfterARefusal(t *testing.T) {
 		missing := filepath.Join(t.TempDir(), "s")
 		failFirst := []string{initGateway + " 127.0.0.1", missing + " 127.0.0.1", "default " + initGateway, "default unix/" + missing}
 		s := startCaddy(t, p, node.HTTPAddr, text, failFirst...)
+		s.awaitOutage(t)
 		checkDecisions(t, s)
 		expectStatus(t, s, request{line: "GET /login", from: "127.0.1.1"}, http.StatusOK)
 		expectStatus(t, s, request{line: "GET /login", host: "gold.example"}, http.StatusOK)
 
 		s = startCaddy(t, p, node.HTTPAddr, text, append(failFirst, "reverse_proxy "+initGateway, "reverse_proxy unix/"+missing)...)
-		s.expect(t, request{line: "GET /pages/1"}, http.StatusBadGateway)
+		servertest.Always(t, 200*time.Millisecond, "requests fail", func() bool { return s.send(t, login()).status == http.StatusBadGateway })
 	})
 }

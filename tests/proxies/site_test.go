@@ -101,7 +101,7 @@ type site struct {
 
 // start runs the proxy until the test ends. limiters has the addresses of up to three HTTP listeners of rlserver,
 // or for Envoy of gRPC listeners, separated by commas. The example's other nodes are down.
-// The first address also stands in for nginx's gateway, unless an edit replaces that.
+// The first address also stands in for the gateway, unless an edit replaces that.
 // edits are pairs of old and new text, for a test of a change to the configuration.
 func (p proxy) start(t *testing.T, limiters string, edits ...string) *site {
 	t.Helper()
@@ -124,7 +124,7 @@ func (p proxy) start(t *testing.T, limiters string, edits ...string) *site {
 		edits = append(edits, fmt.Sprint(":", 9379+i), port(addr), portValue(fmt.Sprint(":", 10379+i)), portValue(addr))
 	}
 	p.copyFiles(t, dir, strings.NewReplacer(append(edits,
-		":9377", port(servertest.FreeAddr(t)), ":9378", port(nodes[0]),
+		":9376", port(servertest.FreeAddr(t)), ":9377", port(servertest.FreeAddr(t)), ":9378", port(nodes[0]),
 		":8080", port(s.addr), ":9000", port(app.Listener.Addr().String()),
 		portValue(":8080"), portValue(s.addr),
 		portValue(":9000"), portValue(app.Listener.Addr().String()),

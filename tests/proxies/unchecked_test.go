@@ -78,6 +78,7 @@ func TestAccessLogShowsTheDecision(t *testing.T) {
 			expect("/once?2", "", "denied", "just-one")
 			expect("/blocked", "127.0.9.1", "denied", "abuse")
 			if node.Stop(t); name != "traefik" {
+				s.awaitOutage(t)
 				expect("/once?3", "", "unchecked", "")
 			}
 		})

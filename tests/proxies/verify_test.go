@@ -92,15 +92,7 @@ func TestVerifyEveryProxy(t *testing.T) {
 	t.Parallel()
 	v := &verifier{node: startEnvoyNode(t, servertest.FreeAddr(t), examplePassword)}
 	for name, p := range allProxies() {
-		servertest.Need(t, p.probe...)
-		limiter, flags := v.node.HTTPAddr, []string(nil)
-		switch {
-		case p.speaksGRPC():
-			limiter = v.node.GRPCAddr
-		case name == "traefik":
-			flags = []string{"address: http://", "address: http://proxy:" + examplePassword + "@"}
-		}
-		s := p.start(t, limiter, flags...)
+		s := p.startFor(t, v.node)
 		v.expect(t, name, s.addr)
 		v.expect(t, name+" behind a balancer", startBalancer(t, s.addr), "FAIL rlserver saw the address 127.0.0.1 in place of 127.0.0.77",
 			"Cause: 127.0.0.1 is a load balancer", "skip The denial")
@@ -151,7 +143,11 @@ func TestVerifyWithoutDecisions(t *testing.T) {
 	v := &verifier{node: startEnvoyNode(t, servertest.FreeAddr(t), "another-password")}
 	v.expect(t, "nginx with a wrong password", nginx().start(t, v.node.HTTPAddr).addr, uncounted, wrongLogin, "Found:")
 	v.expect(t, "Envoy with a wrong password", extAuthz().start(t, v.node.GRPCAddr).addr, uncounted, wrongLogin)
-	v.expect(t, "Caddy without its gateway", caddy().start(t, servertest.FreeAddr(t)).addr, uncounted, "Cause: The proxy cannot reach its gateway")
+	plain := envoy().start(t, v.node.GRPCAddr, "rlserver-metadata", "unused", "status_code: 500", "status_code: 429", "key: authorization", "key: none")
+	v.expect(t, "Envoy as set up for envoyproxy/ratelimit", plain.addr, uncounted, "status 429", wrongLogin, "no password")
+	alone := caddy().start(t, servertest.FreeAddr(t))
+	alone.awaitOutage(t)
+	v.expect(t, "Caddy without rlserver", alone.addr, uncounted, "Cause: The proxy reaches no gateway or node")
 
 	own, other := newDeployment(t), newDeployment(t)
 	secure := &verifier{node: startEnvoyNode(t, servertest.FreeAddr(t), examplePassword, own.tlsFlags()...)}

@@ -3,11 +3,8 @@ http:
   middlewares:
     rlserver:
       forwardAuth:
-        # Traefik takes only one address, cannot fail open, and would log a password in
-        # this address. So this is a gateway on this machine, which avoids failed nodes.
-        #   rlserver --role gateway --http-addr 127.0.0.1:9379 --gateway-secret-file gateway-secret \
-        #     --join 10.0.0.5:17379,10.0.0.6:17379,10.0.0.7:17379
-        address: http://127.0.0.1:9379/v1/forward-auth?client=address&api_key=header:X-Api-Key
+        # Traefik takes only one address, and cannot fail open. So it asks its own router rlserver.
+        address: http://127.0.0.1:9377/v1/forward-auth?client=address&api_key=header:X-Api-Key
         trustForwardHeader: false
         maxResponseBodySize: 65536
         # An empty list would send all of the visitor's headers, including
@@ -22,6 +19,13 @@ http:
           - X-RateLimit-Limit
           - X-RateLimit-Remaining
           - X-RateLimit-Reset
+    rlserver-login:
+      headers:
+        # In rlserver's ACL file: user proxy on >change-me ~* +@decide -rl.refund -rl.allow -cl.throttle
+        # printf %s proxy:change-me | base64
+        customRequestHeaders: {Authorization: "Basic cHJveHk6Y2hhbmdlLW1l"}
+    rlserver-retry:
+      retry: {attempts: 10}
     # Each check under way takes one of the gateway's --max-clients, by default 10,000. Over HTTP/2, one
     # address could take them all. Behind a load balancer, add its network to ipStrategy as excludedIPs.
     leave-room:
@@ -63,6 +67,12 @@ http:
           Upgrade: ""
 
   routers:
+    rlserver:
+      entryPoints: [rlserver]
+      rule: Path(`/v1/forward-auth`)
+      middlewares: [rlserver-login]
+      service: rlserver
+      observability: {accessLogs: false}
     application:
       rule: PathPrefix(`/`)
       middlewares:
@@ -85,3 +95,25 @@ http:
       loadBalancer:
         servers:
           - url: http://127.0.0.1:9000
+    # Traefik asks a gateway on this machine, which limits even while all nodes fail. If that fails, it asks the nodes.
+    #   rlserver --role gateway --http-addr 127.0.0.1:9378 --gateway-secret-file gateway-secret \
+    #     --join 10.0.0.5:17379,10.0.0.6:17379,10.0.0.7:17379
+    rlserver:
+      failover: {service: rlserver-gateway, fallback: rlserver-nodes, errors: {status: ["502-504"]}}
+    rlserver-gateway:
+      loadBalancer: {serversTransport: rlserver, servers: [{url: "http://127.0.0.1:9378"}]}
+    rlserver-nodes:
+      middlewares: [rlserver-retry]
+      loadBalancer:
+        serversTransport: rlserver
+        healthCheck: {path: /healthcheck, interval: 1s, timeout: 10s}
+        servers:
+          - url: http://127.0.0.1:9379
+          - url: http://127.0.0.1:9380
+          - url: http://127.0.0.1:9381
+
+  serversTransports:
+    rlserver:
+      # This must exceed the longest wait of a leaky bucket. After 30 seconds, Traefik gives up the whole check.
+      forwardingTimeouts: {responseHeaderTimeout: 20s}
+      maxIdleConnsPerHost: 4096

@@ -1,4 +1,7 @@
-"""An application behind the middleware. Its arguments are wsgi or asgi, its port, and the nodes' addresses."""
+"""An application that asks a limiter. Its arguments are a kind, its port, and the nodes' addresses.
+
+The kinds wsgi and asgi use the middleware, and the kind three has a limit of its own.
+"""
 
 import json
 import sys
@@ -22,7 +25,17 @@ async def awaiting(scope, receive, send):
     await send({"type": "http.response.body", "body": BODY})
 
 
-if kind == "wsgi":
+def three(environ, start_response):
+    if own.allow(environ["REMOTE_ADDR"], 3, "1d").allowed:
+        return blocking(environ, start_response)
+    start_response("429 Too Many Requests", [])
+    return []
+
+
+if kind == "three":
+    own = Limiter(addresses, timeout=30)
+    make_server("127.0.0.1", int(port), three).serve_forever()
+elif kind == "wsgi":
     limited = wsgi.RateLimitMiddleware(blocking, Limiter(addresses), api_key_header="X-Api-Key")
     make_server("127.0.0.1", int(port), limited).serve_forever()
 else:

@@ -6,6 +6,8 @@ global:
 entryPoints:
   web:
     address: {{quote .Listen}}
+    # A router without entryPoints gets only those with this line.
+    asDefault: true
 {{- if .SiteCert}}
     http: {tls: {}}
 {{- end}}
@@ -13,6 +15,10 @@ entryPoints:
       respondingTimeouts:
         # By default, Traefik ends an upload after a minute. With 0, a visitor could hold connections for ever.
         readTimeout: 1h
+  # Traefik sends its checks here.
+  rlserver:
+    address: 127.0.0.1:9377
+    forwardedHeaders: {trustedIPs: [127.0.0.1], notAppendXForwardedFor: true}
 
 # downstream_X-Ratelimit-Denied-By names the policy of a denial. No request passes unchecked.
 accessLog:
