@@ -65,16 +65,17 @@ func TestFailoverInProduction(t *testing.T) {
 			case "caddy":
 				s.underTraffic(t, "secrets", func() { s.changeSecrets(t, "proxy,gateway") })
 			case "traefik":
+				s.checkOldTraefik(t)
 				s.startApplications(t)
 			case "envoy":
 				s.leaveEnvoyBehind(t)
 			}
 			s.killNode(t)
-			switch proxy {
-			case "nginx":
+			if proxy != "envoy" {
 				s.runOn(t, proxyHost, "systemctl kill rlserver-gateway")
 				s.expectLimit(t, "direct")
-			case "traefik":
+			}
+			if proxy == "traefik" {
 				s.run(t, "touch killed")
 				s.awaitApplications(t, "after the kill: used [0] [0] new [1] [1]")
 			}
@@ -117,6 +118,16 @@ func (s *site) startProxy(t *testing.T, proxy string) {
 	t.Helper()
 	command := strings.TrimSpace(block(t, productionPage, "/etc/rlserver/proxy/"+proxy))
 	s.runOn(t, proxyHost, command+" &>/run/"+proxy+".log &")
+}
+
+// checkOldTraefik checks that deploy gives no routes to a Traefik that lacks their entry point.
+func (s *site) checkOldTraefik(t *testing.T) {
+	t.Helper()
+	s.runOn(t, proxyHost, "sed -i '/^  rlserver:/,+2d' /etc/rlserver/proxy/traefik.yml")
+	if got := s.try(t, deployCommand); got.Exit != 1 || !strings.Contains(got.Stderr, "and restart Traefik there. Nothing was changed.") {
+		t.Errorf("got %+v, want a refusal", got)
+	}
+	s.runOn(t, proxyHost, "cp "+s.dir+"/production/proxy/traefik.yml /etc/rlserver/proxy")
 }
 
 // startApplications runs the page's program in one process, followed by testdata/applications.py.
