@@ -494,22 +494,22 @@ func metrics() []metric {
 		{
 			name: "rlserver_cluster_members", kind: gauge,
 			help: "Nodes in the cluster, or 0 before this node joins.",
-			read: scalar(func(r *reading) int64 { all, _ := r.Cluster.countMembers(false); return all }),
+			read: scalar(func(r *reading) int64 { all, _ := r.Cluster.CountMembers(false); return all }),
 		},
 		{
 			name: "rlserver_cluster_members_alive", kind: gauge,
 			help: "Nodes that this node can reach, including itself.",
-			read: scalar(func(r *reading) int64 { _, alive := r.Cluster.countMembers(false); return alive }),
+			read: scalar(func(r *reading) int64 { _, alive := r.Cluster.CountMembers(false); return alive }),
 		},
 		{
 			name: "rlserver_cluster_voters", kind: gauge,
 			help: "Voters in the cluster.",
-			read: scalar(func(r *reading) int64 { all, _ := r.Cluster.countMembers(true); return all }),
+			read: scalar(func(r *reading) int64 { all, _ := r.Cluster.CountMembers(true); return all }),
 		},
 		{
 			name: "rlserver_cluster_voters_alive", kind: gauge,
 			help: "Voters that this node can reach.",
-			read: scalar(func(r *reading) int64 { _, alive := r.Cluster.countMembers(true); return alive }),
+			read: scalar(func(r *reading) int64 { _, alive := r.Cluster.CountMembers(true); return alive }),
 		},
 		{
 			name: "rlserver_cluster_has_leader", kind: gauge,

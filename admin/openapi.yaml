@@ -960,6 +960,7 @@ components:
         draining: {type: boolean}
         slots: {type: integer}
         serves: {type: boolean, description: It is a member that is alive and holds a lease.}
+        unfit: {type: string, description: What ails this member so that no other should restart. It continues a sentence after the name.}
         figures:
           type: object
           description: Absent if the node did not report.

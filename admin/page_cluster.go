@@ -153,8 +153,8 @@ func (c *Cluster) unownedSlots() (n int64) {
 	return n
 }
 
-// role returns the member's Raft role as RL.NODE.LIST names it.
-func (m *Member) role() string {
+// Role returns the member's Raft role as RL.NODE.LIST names it.
+func (m *Member) Role() string {
 	switch {
 	case m.Leads:
 		return "leader"

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/fitness"
 	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/report/display"
@@ -56,7 +57,7 @@ func listNodes(c *Cluster, report *activity.Report) []adminapi.Node {
 	for i := range c.Members {
 		m := &c.Members[i]
 		n := adminapi.Node{
-			Name: display.Readable(m.Name), Addr: display.Readable(m.Addr), Role: m.role(),
+			Name: display.Readable(m.Name), Addr: display.Readable(m.Addr), Role: m.Role(),
 			Alive: m.Alive, Votes: m.Votes, Draining: m.Drains, Slots: m.Slots,
 			Serves: m.Lease.Held || !m.Lease.Known && c.Leader != "", // a gateway does not know the leases
 		}
@@ -64,7 +65,7 @@ func listNodes(c *Cluster, report *activity.Report) []adminapi.Node {
 			n.Figures, n.Serves = figuresOf(&rest[at]), !rest[at].NoLease
 			rest = slices.Delete(rest, at, at+1)
 		}
-		n.Serves = n.Serves && n.Alive
+		n.Serves, n.Unfit = n.Serves && n.Alive, display.Readable(fitness.WhyUnfit(report.Health, m.Name))
 		nodes, listed[m.Name] = append(nodes, n), true
 	}
 	for i := range rest {

@@ -125,9 +125,7 @@ func (j *joiner) pollPeer(ctx context.Context, from string, p *peer) (m peerStat
 	m.id, m.name = hello.Node, hello.Name
 	m.offset = date.Offset(askedDate, m.Date.Now, n.cfg.Clock.Now())
 	if p != nil {
-		p.gateways.Store(&m.Gateways)
-		p.leaseInfo.Store(&m.Lease)
-		p.nonce.Store(m.Nonce)
+		p.status.Store(&m.statusReply)
 		if !joins { // that reply may wait for an election, and as a baseline it would hide a drift for up to a minute
 			p.drift.record(reading{process: m.Nonce, peerTime: m.Clock, sent: asked, arrived: arrived})
 		}

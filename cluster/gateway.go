@@ -22,6 +22,7 @@ import (
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/base/date"
 	"github.com/rlserver/rlserver/internal/base/polled"
+	"github.com/rlserver/rlserver/internal/fitness"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -59,7 +60,8 @@ type Gateway struct {
 	warnings  repeatFilter
 	loops     sync.WaitGroup
 
-	dateOffset atomic.Int64 // see activity.WrongDate.Peers
+	dateOffset atomic.Int64                   // see activity.WrongDate.Peers
+	measured   atomic.Pointer[fitness.Report] // in the last round; never nil
 }
 
 // connectWait is how long a starting gateway waits for connections to all slot owners. The wait is
@@ -88,6 +90,7 @@ func OpenGateway(cfg GatewayConfig) (*Gateway, error) {
 		log: g.follower, bus: gatewayBus, gateway: true, peers: map[string]*peer{}, multiplier: cfg.Multiplier,
 		now: func() time.Time { return time.Unix(0, cfg.Boottime()) }, timeout: cfg.ForwardTimeout,
 	}
+	g.measured.Store(&fitness.Report{})
 	g.verdicts.know = g.knowledge
 	g.ctx, g.stop = context.WithCancel(context.Background())
 	g.loops.Go(g.run)

@@ -78,12 +78,8 @@ func (n *Node) LeaseOf(id string) LeaseInfo {
 	if id == n.raft.ID() {
 		return n.Lease()
 	}
-	p := n.knownPeer(id)
-	if !n.alive(p) {
-		return LeaseInfo{}
-	}
-	if info := p.leaseInfo.Load(); info != nil {
-		return *info
+	if p := n.knownPeer(id); n.alive(p) {
+		return p.status.Load().Lease
 	}
 	return LeaseInfo{}
 }

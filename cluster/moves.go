@@ -99,9 +99,9 @@ func (n *Node) moveAll(l *leaseLoop, large map[uint16]int64) bool {
 func (n *Node) unreachableHeirs() map[string]bool {
 	view, ids := n.raft.View(), map[string]bool{}
 	if self, _ := view.Member(n.raft.ID()); self.Draining() {
-		for _, id := range acceptingMembers(view) {
-			if p := n.knownPeer(id); p != nil && !n.alive(p) && p.breaker.late.lasts() {
-				ids[id] = true
+		for _, m := range n.membersIn(view, "") {
+			if m.Takes() && !m.Alive && m.Late {
+				ids[m.ID] = true
 			}
 		}
 	}

@@ -102,7 +102,7 @@ func TestMemberWithoutReplyIsNoCopy(t *testing.T) {
 		all := startThree(t)
 		from := bus.Hello{Identity: bus.Identity{Node: all[1].ID(), Name: "n2", Level: raftfsm.BuildLevel}}
 		eventually(t, "a connection", func() bool { return all[0].Alive(from.Node) })
-		all[0].knownPeer(from.Node).nonce.Store(0)
+		all[0].knownPeer(from.Node).status.Store(&statusReply{})
 		if refused, _ := all[0].rejectReason(from, statusRequest{Nonce: all[1].raft.Nonce()}); refused != "" {
 			t.Error(refused)
 		}

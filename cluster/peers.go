@@ -20,13 +20,10 @@ type peer struct {
 	decide  *bus.Client
 	stream  *bus.Client
 
-	breaker  breaker
-	presence presence
-	nonce    atomic.Uint64 // identifies the peer's current run; 0 before its first status reply
-	drift    drift
-
-	gateways  atomic.Pointer[[]string]  // IDs of gateways that recently subscribed to the peer
-	leaseInfo atomic.Pointer[LeaseInfo] // the lease health that the peer last reported
+	breaker   breaker
+	presence  presence
+	drift     drift
+	status    atomic.Pointer[statusReply] // the last one; empty before the first
 	condition atomic.Pointer[condition]
 }
 
@@ -52,6 +49,7 @@ func (n *forwarder) peer(id string) (*peer, error) {
 	}
 	target := func() bus.Target { return bus.Target{Node: id, Addr: n.log.BusAddr(id)} }
 	p := &peer{}
+	p.status.Store(&statusReply{})
 	for _, lane := range []struct {
 		client **bus.Client
 		lane   bus.Lane

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/base/system"
+	"github.com/rlserver/rlserver/internal/fitness"
 )
 
 // presence is the one record of whether a peer is up. Pings and status calls write it. It is safe for concurrent use.
@@ -74,53 +75,63 @@ func (l *lateness) noteLong() {
 	l.rounds.Or(1)
 }
 
-func (l *lateness) endRound() {
+// endRound forgets all rounds if the peer is excused.
+func (l *lateness) endRound(excused bool) {
 	rounds := l.rounds.Load() << 1
 	if l.current.Swap(false) {
 		rounds |= 1
 	}
+	if excused {
+		rounds = 0
+	}
 	l.rounds.Store(rounds)
 }
-
-func (l *lateness) forget() { l.rounds.Store(0) }
 
 // among returns in how many of the last n rounds the peer was late.
 func (l *lateness) among(n int) int { return bits.OnesCount32(l.rounds.Load() % (1 << n)) }
 
 func (l *lateness) lasts() bool { return l.among(keptRounds) >= lateRounds && l.among(freshRounds) > 0 }
 
-// endCallRound ends a round in the lateness of the requests that this node forwards. A member that is stopping or
-// was declared down is not late.
-func (n *forwarder) endCallRound() {
+// endRound ends a round in the records of all peers, and returns what they say.
+func (n *forwarder) endRound() (own fitness.Report) {
 	for _, m := range n.log.View().Members() {
+		if m.Slow {
+			own.Drained = m.ID
+		}
 		p := n.knownPeer(m.ID)
 		if p == nil {
 			continue
 		}
-		if _, connected := p.decide.Peer(); !connected || !p.breaker.closed() {
+		_, connected := p.decide.Peer()
+		forwards := connected && p.breaker.closed()
+		uselessToGateway := n.gateway && !forwards
+		unreachable := m.Epoch == 0 || !n.alive(p) || uselessToGateway
+		silent := unreachable && n.recent(p) == nil // one that cannot be called may still call
+		if silent {
+			own.Silent = append(own.Silent, m.ID)
+		} else if !n.alive(p) {
+			own.Uncalled = append(own.Uncalled, m.ID)
+		}
+		if silent || !forwards {
 			p.breaker.late.note()
 		}
-		if p.breaker.late.endRound(); m.Epoch == 0 || m.Leaves {
-			p.breaker.late.forget()
+		p.presence.late.endRound(m.Leaves || silent) // or it would be slow when it returns
+		p.breaker.late.endRound(m.Leaves || m.Epoch == 0)
+		if p.presence.late.lasts() {
+			own.Slow = append(own.Slow, m.ID)
+		}
+		if p.breaker.late.lasts() {
+			own.Late = append(own.Late, m.ID)
 		}
 	}
-}
-
-// lateForRequests returns the IDs of the members that keep answering this node's requests late or not at all.
-func (n *forwarder) lateForRequests() (ids []string) {
-	for _, m := range n.log.View().Members() {
-		if p := n.knownPeer(m.ID); p != nil && m.Epoch != 0 && p.breaker.late.lasts() {
-			ids = append(ids, m.ID)
-		}
-	}
-	return ids
+	return own
 }
 
 // watchOwners pings the members once a second, until the gateway closes. A member has slowWatch instead.
 func (g *Gateway) watchOwners() {
 	for g.ctx.Err() == nil {
 		background.Sleep(g.ctx, g.scaled(time.Second))
-		g.endCallRound()
+		g.measured.Store(new(g.endRound()))
 		for _, m := range g.View().Members() {
 			if p := g.knownPeer(m.ID); p != nil {
 				p.presence.asked(g.now())

@@ -59,7 +59,7 @@ func (w *slowWatch) run() {
 		if endsRound {
 			w.endRound(contact)
 		}
-		if endsRound || n.raft.Leader() == "" { // without a leader, only conditions tell of new policies
+		if endsRound || n.raft.Leader() == "" { // without a leader, only conditions tell of changes
 			n.fitness.step()
 			w.ping(*w.own.Load())
 		} else {
@@ -117,62 +117,32 @@ func (w *slowWatch) hear(p *peer, payload []byte) {
 }
 
 // recent returns the peer's report, or nil if it has sent none lately.
-func (w *slowWatch) recent(p *peer) *fitness.Report {
-	if c := p.condition.Load(); c != nil && w.n.now().Sub(c.heard) < w.n.scaled(aliveFor) {
+func (n *forwarder) recent(p *peer) *fitness.Report {
+	if c := p.condition.Load(); c != nil && n.now().Sub(c.heard) < n.scaled(aliveFor) {
 		return &c.Report
 	}
 	return nil
 }
 
 func (w *slowWatch) endRound(contact discovery.Contact) {
-	n, view := w.n, w.n.raft.View()
-	own := w.measureLoad()
-	for _, m := range view.Members() {
-		if m.Slow {
-			own.Drained = m.ID
-		}
-		p := n.knownPeer(m.ID)
-		if p == nil {
-			continue
-		}
-		if p.presence.late.endRound(); m.Leaves {
-			p.presence.late.forget()
-		}
-		switch {
-		case m.Epoch != 0 && n.alive(p):
-		case w.recent(p) == nil:
-			own.Silent = append(own.Silent, m.ID)
-			p.breaker.late.note()
-			p.presence.late.forget() // or it would be slow when it returns
-		case !n.alive(p):
-			own.Uncalled = append(own.Uncalled, m.ID)
-		}
-		if p.presence.late.lasts() {
-			own.Slow = append(own.Slow, m.ID)
-		}
+	n := w.n
+	own := n.endRound()
+	if n.cfg.AutoDrain != nil {
+		use := n.cfg.AutoDrain()
+		own.AutoDrain, own.Memory, own.MaxMemory = use.AutoDrain, use.Memory, use.MaxMemory
+		own.CPU = w.cpu.EndRound(n.now(), use.CPU, use.Cores)
 	}
-	n.endCallRound()
-	own.Late = n.lateForRequests()
-	w.measured.Store(own)
-	if text, err := json.Marshal(condition{Report: *w.report(view), Contact: contact}); err == nil {
+	w.measured.Store(&own)
+	if text, err := json.Marshal(condition{Report: *w.report(n.raft.View()), Contact: contact}); err == nil {
 		w.own.Store(&text)
-	}
-}
-
-func (w *slowWatch) measureLoad() *fitness.Report {
-	if w.n.cfg.AutoDrain == nil {
-		return &fitness.Report{}
-	}
-	use := w.n.cfg.AutoDrain()
-	return &fitness.Report{
-		AutoDrain: use.AutoDrain, Memory: use.Memory, MaxMemory: use.MaxMemory, CPU: w.cpu.EndRound(w.n.now(), use.CPU, use.Cores),
 	}
 }
 
 // report returns this node's report. It has these fields also on a node that sends no pings.
 func (w *slowWatch) report(view *raftfsm.View) *fitness.Report {
 	own := *w.measured.Load()
-	own.Applied, own.Policies, own.HasLeader = view.Index, view.PoliciesIndex, w.n.raft.Leader() != ""
+	own.Applied, own.Policies, own.Owners = view.Index, view.PoliciesIndex, view.OwnersIndex()
+	own.HasLeader = w.n.raft.Leader() != ""
 	if syncs := w.n.cfg.Syncs; syncs != nil {
 		own.Syncs = syncs()
 	}
@@ -184,7 +154,7 @@ func (w *slowWatch) reports(view *raftfsm.View) map[string]*fitness.Report {
 	all := map[string]*fitness.Report{w.n.ID(): w.report(view)}
 	for _, m := range view.Members() {
 		if p := w.n.knownPeer(m.ID); p != nil {
-			if r := w.recent(p); r != nil {
+			if r := w.n.recent(p); r != nil {
 				all[m.ID] = r
 			}
 		}

@@ -82,9 +82,7 @@ func (s *subscribers) countSharers() {
 	gateways := s.ids(n.now())
 	n.mu.Lock()
 	for _, p := range n.peers {
-		if ids := p.gateways.Load(); ids != nil {
-			gateways = append(gateways, *ids...)
-		}
+		gateways = append(gateways, p.status.Load().Gateways...)
 	}
 	n.mu.Unlock()
 	slices.Sort(gateways)

@@ -343,3 +343,22 @@ func TestGatewayGetsTheInnerEntry(t *testing.T) {
 		t.Error("the hashes differ")
 	}
 }
+
+func TestPoliciesIndexIsThatOfAChangeThatDecisionsNeed(t *testing.T) {
+	m := newMachine(t)
+	set := byAda(PolicySet{Rule: rule(t, "p", `"limit": 5, "window": "1s"`)})
+	want := m.must(set).Index
+	for _, c := range []Command{set, byAda(PolicyDelete{Name: "none"}), grantsExpire{changeTime}, NodeAdd{Name: "n9"}} {
+		if m.must(c); m.View().PoliciesIndex != want {
+			t.Errorf("the index is %d after %T, want %d", m.View().PoliciesIndex, c, want)
+		}
+	}
+	if got := restored(t, m.bytes(), m.index).View().PoliciesIndex; got > want {
+		t.Errorf("the index is %d after a restore, but the last change was at %d", got, want)
+	}
+	newKey := byAda(RecordsChange{Changes: []policy.RecordChange{{Name: "acme", AddKeys: []policy.KeyHash{{1}}}}})
+	m.must(byAda(RecordsChange{Changes: []policy.RecordChange{{Name: "acme"}}}))
+	if want := m.must(newKey).Index; m.View().PoliciesIndex != want {
+		t.Errorf("the index is %d after a new API key, want %d", m.View().PoliciesIndex, want)
+	}
+}

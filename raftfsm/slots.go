@@ -127,6 +127,9 @@ func (v *View) OwnerNumber(slot uint16) (number uint16, version uint64) {
 	return v.slots.owners[slot], v.slots.versions[slot]
 }
 
+// OwnersIndex returns the Raft log index of the last change of a slot's owner.
+func (v *View) OwnersIndex() uint64 { return slices.Max(v.slots.versions[:]) }
+
 // ReplicaNumber returns the NodeNumber of a slot's replica, or 0 if there is none. It does not
 // allocate.
 func (v *View) ReplicaNumber(slot uint16) uint16 { return v.slots.replicas[slot] }

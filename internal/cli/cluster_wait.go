@@ -12,9 +12,9 @@ import (
 	"github.com/rlserver/rlserver/internal/report/activity"
 )
 
-const waitHelp = `It waits until the node of --url is ready, the cluster has a leader, every
-member is up, and no slot has to move. Each NODE must be a member by then.
-Unlike rlserver status, it ignores other problems, such as a refused login.
+const waitHelp = `It waits until the cluster has a leader, every member is up, ready and fit, and
+no slot has to move. Each NODE must be a member by then. Unlike rlserver status,
+it ignores problems that a restart does not worsen, such as a refused login.
 
 Example:
   rlserver cluster wait --for 5m n1 n2 n3
@@ -90,6 +90,8 @@ func whyUnsettled(s *adminapi.Status, wanted []string) error {
 	for _, n := range s.Nodes {
 		switch {
 		case n.Role == adminapi.RoleGateway:
+		case n.Unfit != "":
+			return fmt.Errorf("%s %s", n.Name, n.Unfit)
 		case !n.Alive || n.Figures == nil:
 			return fmt.Errorf("%[1]s is down or unreachable: start it, or run rlserver cluster remove %[1]s", n.Name)
 		case !n.Serves && n.Slots > 0:

@@ -21,6 +21,7 @@ func TestWhyUnsettled(t *testing.T) {
 		{"n1 is not a member", func(s *adminapi.Status) { s.Nodes[0].Role = adminapi.RoleGateway }},
 		{"n1 is down", func(s *adminapi.Status) { s.Nodes[0].Alive = false }},
 		{"n1 is down", func(s *adminapi.Status) { s.Nodes[0].Figures = nil }},
+		{"n1 is slow", func(s *adminapi.Status) { s.Nodes[0].Unfit = "is slow" }},
 		{"n1 has no lease", func(s *adminapi.Status) { s.Nodes[0].Serves = false }},
 	} {
 		s := adminapi.Status{Mode: "cluster", Leader: "n1", Rebalance: "on", Nodes: []adminapi.Node{

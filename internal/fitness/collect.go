@@ -3,6 +3,7 @@ package fitness
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/rlserver/rlserver/internal/report/activity"
 )
@@ -32,6 +33,25 @@ func Collect(all []activity.Health) (verdicts []activity.Verdict) {
 		return cmp.Compare(min(lateRank(a.Cause), 1), min(lateRank(b.Cause), 1)) // lateness may follow from the rest
 	})
 	return verdicts
+}
+
+// WhyUnfit returns why the members cannot count on the one with this name while another one restarts, or "". The text
+// continues a sentence that begins with the name. A member with a slow disk or a slightly wrong clock still does its part.
+func WhyUnfit(all []activity.Health, name string) (why string) {
+	for i := range all {
+		h := &all[i]
+		for _, v := range h.Verdicts {
+			onlyClock := v.Cause == activity.DateDiffers && v.Do == 0
+			harmless := onlyClock || v.Cause == activity.SlowDisk || v.Cause == activity.LateRequests
+			if v.Node == name && !harmless && !h.Gateway {
+				return v.Describe() + ". " + strings.TrimSuffix(v.Advice, ".")
+			}
+		}
+		if h.Node == name && h.NotReady != "" && !h.Gateway {
+			why = "is not ready: " + h.NotReady
+		}
+	}
+	return why
 }
 
 // lateRank orders the causes for which a member answers late by how much they explain. It is 0 for other causes.

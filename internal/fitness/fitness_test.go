@@ -94,6 +94,9 @@ func TestJudge(t *testing.T) {
 		{"as the slow node sees it", "x", []change{slowX}, 12 * s, "x slow_node HandOver Drain"},
 		{"with a multiplier", "a", []change{slowX, func(c *Cluster) { c.Multiplier = 2 }}, 23 * s, "x slow_node"},
 		{"a closed port", "a", []change{slowX, silentX}, 12 * s, "x closed_port HandOver Drain"},
+		{"as that node sees it", "x", []change{slowX, func(c *Cluster) {
+			c.Reports["a"].Uncalled, c.Reports["b"].Uncalled = []string{"x"}, []string{"x"}
+		}}, 0, "x closed_port"},
 		{"a dead node, and no leader", "a", []change{slowX, silentX, func(c *Cluster) { c.own().HasLeader = false }}, 0, ""},
 		{"a node that was declared down", "a", []change{slowX, silentX, func(c *Cluster) { c.Members[2].Up = false }}, 0, ""},
 		{"one bad link", "a", []change{func(c *Cluster) {
@@ -162,6 +165,7 @@ func TestJudge(t *testing.T) {
 		{"behind, with current policies", "x", []change{uncalledX}, time.Hour, ""},
 		{"old policies during an election", "x", []change{uncalledX, newPolicy}, 0, ""},
 		{"old policies", "x", []change{uncalledX, newPolicy}, s, "x old_policies Unready RefuseCallers"},
+		{"old owners", "x", []change{uncalledX, func(c *Cluster) { c.Reports["a"].Owners = 8 }}, s, "x old_policies Unready RefuseCallers"},
 		{"old policies, and the leader is sending", "x", []change{newPolicy, func(c *Cluster) { c.own().Applied = 7 }}, time.Hour, ""},
 		{"old policies, and a long sync", "x", []change{uncalledX, newPolicy, func(c *Cluster) { c.own().Syncs.Waiting = s }}, 3 * s, ""},
 		{"old policies, and nobody has a leader", "x", []change{uncalledX, newPolicy, func(c *Cluster) {
@@ -193,7 +197,15 @@ func TestJudgeRemembers(t *testing.T) {
 			func(c *Cluster) { uncalledX(c); newPolicy(c) },
 			func(c *Cluster) { c.own().HasLeader = true }, "x old_policies Unready RefuseCallers",
 		},
-		"the missed change does": {func(c *Cluster) { uncalledX(c); newPolicy(c) }, func(c *Cluster) { c.own().Applied = 8 }, ""},
+		"nor do members that forget the change": {
+			func(c *Cluster) { uncalledX(c); newPolicy(c) },
+			func(c *Cluster) { c.Reports["a"].Policies = 0 }, "x old_policies Unready RefuseCallers",
+		},
+		"the last node decides": {
+			func(c *Cluster) { uncalledX(c); newPolicy(c) },
+			func(c *Cluster) { c.Reports = map[string]*Report{"x": c.own()} }, "",
+		},
+		"the missed change ends it": {func(c *Cluster) { uncalledX(c); newPolicy(c) }, func(c *Cluster) { c.own().Applied = 8 }, ""},
 	} {
 		c := sound("x")
 		test.first(c)
@@ -221,5 +233,31 @@ func TestCollect(t *testing.T) {
 	}
 	if got := all[2].Waiting; !slices.Equal(got, []string{"a", "b", "edge"}) {
 		t.Errorf("%q wait for the slow member", got)
+	}
+}
+
+func TestWhyUnfit(t *testing.T) {
+	of := func(cause activity.Cause, do activity.Actions) []activity.Verdict {
+		return []activity.Verdict{{Node: "x", Cause: cause, Do: do, Problem: "ails", Advice: "Mend it."}}
+	}
+	const ails = "ails. Mend it"
+	for _, test := range []struct {
+		health activity.Health
+		want   string
+	}{
+		{activity.Health{Node: "x", Verdicts: of(activity.DisputedState, 0)}, ails},
+		{activity.Health{Node: "x", Verdicts: of(activity.HangingDisk, 0)}, ails},
+		{activity.Health{Node: "x", Verdicts: of(activity.DateDiffers, activity.Leave)}, ails},
+		{activity.Health{Node: "a", Verdicts: of(activity.BadLink, 0)}, ails},
+		{activity.Health{Node: "x", NotReady: "it loads"}, "is not ready: it loads"},
+		{activity.Health{Node: "a", NotReady: "it loads"}, ""},
+		{activity.Health{Node: "x", Verdicts: of(activity.DateDiffers, 0)}, ""},
+		{activity.Health{Node: "x", Verdicts: of(activity.SlowDisk, activity.HandOver)}, ""},
+		{activity.Health{Node: "a", Verdicts: of(activity.LateRequests, 0)}, ""},
+		{activity.Health{Node: "edge", Gateway: true, Verdicts: of(activity.BadLink, 0)}, ""},
+	} {
+		if got := WhyUnfit([]activity.Health{test.health}, "x"); got != test.want {
+			t.Errorf("%+v: got %q, want %q", test.health.Verdicts, got, test.want)
+		}
 	}
 }

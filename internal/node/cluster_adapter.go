@@ -27,22 +27,13 @@ func (c clusterAdapter) Nodes() []commands.NodeInfo { return nodeInfos(c.Members
 // nodeInfos describes members. owned returns the number of slots of the member with an ID.
 func nodeInfos(members []cluster.Member, owned func(id string) int) (nodes []commands.NodeInfo) {
 	for _, m := range members {
+		seen := adminMember(m, owned(m.ID))
 		nodes = append(nodes, commands.NodeInfo{
 			Name: m.Name, ID: m.ID, Addr: m.Addr, BusAddr: m.BusAddr,
-			Role: roleOf(m), State: stateOf(m), Slots: owned(m.ID), Epoch: m.Epoch,
+			Role: seen.Role(), State: stateOf(m), Slots: int(seen.Slots), Epoch: m.Epoch,
 		})
 	}
 	return nodes
-}
-
-func roleOf(m cluster.Member) string {
-	switch {
-	case m.Leads:
-		return "leader"
-	case m.Votes:
-		return "voter"
-	}
-	return "nonvoter"
 }
 
 func stateOf(m cluster.Member) string {

@@ -88,12 +88,8 @@ func (g gatewayAdapter) Rebalance(_ bool, done func(error)) { done(g.gateway.Rea
 // display order.
 func (g gatewayAdapter) Status() []commands.Field {
 	s, view := gatewaySnapshot(g.gateway), g.gateway.View()
-	state, ready, alive := "ok", "yes", 0
-	for _, m := range s.Members {
-		if m.Alive {
-			alive++
-		}
-	}
+	state, ready := "ok", "yes"
+	_, alive := s.CountMembers(false)
 	if g.gateway.Follows() == "" {
 		state = "no member"
 	}
@@ -110,7 +106,7 @@ func (g gatewayAdapter) Status() []commands.Field {
 		{Name: "follows", Value: g.gateway.Follows()},
 		{Name: "leader", Value: s.Leader},
 		{Name: "members", Value: strconv.Itoa(len(s.Members))},
-		{Name: "members_alive", Value: strconv.Itoa(alive)},
+		{Name: "members_alive", Value: strconv.FormatInt(alive, 10)},
 		{Name: "sharers", Value: strconv.Itoa(g.gateway.Sharers())},
 		{Name: "applied", Value: strconv.FormatUint(view.Index, 10)},
 		{Name: "policies", Value: strconv.Itoa(view.Policies.Len())},

@@ -45,3 +45,37 @@ func TestNodeWithAClosedPortNamesAnotherMaster(t *testing.T) {
 		}
 	})
 }
+
+// The two policies give one bucket different bursts, so the gateway's fallback has two limits for one key.
+func TestSharedBucketIsHealthyAfterItsOwnerDied(t *testing.T) {
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		all := harness.ThreeNodes(t, withGateways(t)...)
+		harness.WaitBalanced(t, all)
+		gateway := startGateway(t, "gateway", all[0])
+		file := servertest.WriteFile(t, "paying-first.yaml", `policies:
+  - {name: backend, per: [], fair: client, limit: 1000, window: 1s, burst: 500}
+  - {name: backend-paid, per: [], fair: client, limit: 1000, window: 1s, bucket: backend, tier: [pro, team]}
+`)
+		if r := harness.Run(t, "policies", "apply", file, "--url", "http://"+all[0].AdminAddr); r.Exit != 0 {
+			t.Fatalf("%+v", r)
+		}
+		harness.WaitPolicy(t, append(all, gateway), "backend-paid")
+		ask := func(seconds int) {
+			client := harness.Dial(t, gateway.Addr, nil)
+			for range 10 * seconds {
+				<-time.After(100 * time.Millisecond)
+				client.Do(t, "RL.CHECK stranger")
+				client.Do(t, "RL.CHECK acme TIER pro")
+			}
+		}
+		owner := all[2]
+		owner.Do(t, "RL.SLOT.MOVE 0 16383 "+owner.Name)
+		ask(1)
+		owner.Kill(t)
+		ask(3)
+		owner.Start(t).ExpectReady(t)
+		ask(15)
+		expectProblems(t, all[0])
+	})
+}

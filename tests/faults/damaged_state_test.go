@@ -86,6 +86,15 @@ func isReady(t *testing.T, n *harness.Node) bool {
 	return code == http.StatusOK
 }
 
+// expectUnsettled checks that rlserver cluster wait allows no restart.
+func expectUnsettled(t *testing.T, asked *harness.Node, why string) {
+	t.Helper()
+	r := harness.Run(t, "cluster", "wait", "--for", "1ms", "--url", "http://"+adminAddr(asked))
+	if r.Exit != 1 || !strings.Contains(r.Stderr, why) {
+		t.Errorf("cluster wait: %+v, want %q", r, why)
+	}
+}
+
 func TestDamagedNodeLeavesUntilCured(t *testing.T) {
 	servertest.Long(t)
 	for name, damage := range map[string]func(raftfsm.Command) raftfsm.Command{"record": withRecord("ghost"), "slots": withoutSlots} {
@@ -108,6 +117,7 @@ func TestDamagedNodeLeavesUntilCured(t *testing.T) {
 				}
 				expectAllServed(t, good...)
 				expectFinding(t, good[0], bad.Name+damagedFinding)
+				expectUnsettled(t, good[0], bad.Name+damagedFinding)
 				q.expectExact(good[0])
 				if _, why := servertest.HTTPGet(t, "http://"+bad.Host+":8379/readyz", "", ""); !strings.Contains(why, "has a damaged copy") {
 					t.Errorf("/readyz says %q", why)

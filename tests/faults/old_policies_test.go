@@ -10,7 +10,10 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-const refusesWithin = 1500 * time.Millisecond
+const (
+	refusesWithin = 1500 * time.Millisecond
+	refusal       = "-LOADING this node refuses its callers, because the leader cannot call it and it has missed a change of "
+)
 
 // expectReplies asks 20 times, and expects the same beginning of each reply.
 func (s *slowCluster) expectReplies(via *harness.Node, client, want string) {
@@ -43,24 +46,19 @@ func (s *slowCluster) blockMallory() {
 }
 
 func TestUncalledNodeRefusesWithOldPolicies(t *testing.T) {
-	for name, test := range map[string]struct {
-		sick ailment
-		wait time.Duration
-	}{
-		"closed port, before the drain": {firewalled, 3 * time.Second},
-		"closed port, after the drain":  {firewalled, drainedWithin},
-		"no link to the leader":         {cutFromLeader, 3 * time.Second},
+	for name, sick := range map[string]ailment{
+		"closed port": firewalled, "no link to the leader": cutFromLeader,
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSlowCluster(t, func(t *testing.T, s *slowCluster) {
 				s.allowMallory()
-				cure := s.sicken(test.sick)
-				<-time.After(test.wait)
+				cure := s.sicken(sick)
+				<-time.After(3 * time.Second)
 				s.expectReplies(s.sick, "mallory", "[:1 ")
 
 				s.blockMallory()
 				<-time.After(refusesWithin)
-				s.expectReplies(s.sick, "mallory", "-LOADING this node refuses its callers")
+				s.expectReplies(s.sick, "mallory", refusal+"the policies or clients")
 				if code, why := s.get(s.sick, "/readyz"); code == http.StatusOK {
 					t.Errorf("the node is ready: %s", why)
 				}
@@ -74,13 +72,54 @@ func TestUncalledNodeRefusesWithOldPolicies(t *testing.T) {
 	}
 }
 
-// The node is cut off just after a change has reached it. The Raft log entry that it misses changes no policy.
+func TestUncalledNodeRefusesWithOldOwners(t *testing.T) {
+	for name, change := range map[string]func(*slowCluster){
+		"its own drain":   func(*slowCluster) { <-time.After(drainedWithin) },
+		"another's drain": func(s *slowCluster) { s.first.Do(s.t, "RL.NODE.DRAIN "+s.other.Name) },
+		"another's stop":  func(s *slowCluster) { s.other.Stop(s.t) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSlowCluster(t, func(t *testing.T, s *slowCluster) {
+				s.sicken(firewalled)
+				<-time.After(3 * time.Second)
+				change(s)
+				<-time.After(2 * refusesWithin)
+				s.expectReplies(s.sick, "mallory", refusal+"the slots' owners")
+			})
+		})
+	}
+}
+
+func TestUncalledNodeRefusesAfterATakeover(t *testing.T) {
+	servertest.Long(t)
+	servertest.Simulate(t, func(t *testing.T) {
+		s := &slowCluster{testCluster: newTestClusterOf(t, 5, nil, "--voters", "5", "--auto-drain=false"), t: t}
+		followers := s.Others(s.leader(t))
+		s.other, s.sick = followers[0], followers[1]
+		cure := s.sicken(firewalled)
+		<-time.After(3 * time.Second)
+		s.other.Kill(t)
+		<-time.After(2*time.Second + refusesWithin)
+		s.expectReplies(s.sick, "mallory", refusal+"the slots' owners")
+		cure()
+		<-time.After(15 * time.Second)
+		s.expectReplies(s.sick, "mallory", "[:1 ")
+	})
+}
+
+// The node is cut off just after a change has reached it. No decision needs the Raft log entries that it misses.
 func TestUncalledNodeDecidesWithCurrentPolicies(t *testing.T) {
 	withSlowCluster(t, func(t *testing.T, s *slowCluster) {
+		s.first.Do(t, "RL.POLICY.SET brief SCOPE brief CLIENT eve LIMIT 0 WINDOW 1s EXPIRES 2s")
 		s.blockMallory()
 		harness.WaitPolicy(t, s.Nodes, "stop")
-		s.sicken(cutFromLeader)
+		s.sicken(firewalled)
 		s.first.Do(t, "RL.SLOT.REBALANCE off")
+		s.first.Do(t, "RL.POLICY.DEL none")
+		s.blockMallory()
+		<-time.After(5 * time.Second)
+		s.other.Kill(t)
+		s.other.Start(t)
 		<-time.After(3*time.Second + refusesWithin)
 		s.expectReplies(s.sick, "mallory", "[:0 ")
 	})

@@ -155,9 +155,10 @@ func (s *slowCluster) expectNamed() {
 	s.expectShown(s.other, "/metrics", `rlserver_member_late{node="`+s.sick.Name+`"} 1`)
 	s.expectShown(s.other, "/metrics", `rlserver_unfit{cause="`, `node="`+s.sick.Name+`"} 1`)
 	s.expectShown(s.other, "/", s.sick.Name+" answers ")
+	expectUnsettled(s.t, s.other, s.sick.Name+" answers ")
 	for _, n := range []*harness.Node{s.other, s.sick} {
 		status := s.expectShown(n, "/v1/status", s.sick.Name+" answers ", "the leader drains it")
-		if strings.Count(status, "late or not at all") != 1 {
+		if findings, _, _ := strings.Cut(status, `"nodes":`); strings.Count(findings, "late or not at all") != 1 {
 			s.t.Errorf("%s blames more than one node:\n%s", n.Name, status)
 		}
 	}
@@ -175,6 +176,7 @@ func (s *slowCluster) expectSetAside() {
 	harness.WaitLeader(s.t, s.first, s.other)
 	s.expectLimitsHold(s.first, s.other)
 	s.expectShown(s.other, "/v1/status", s.sick.Name+" is drained")
+	expectUnsettled(s.t, s.other, s.sick.Name+" is drained")
 	s.expectShown(s.other, "/metrics", `rlserver_member_auto_drained{node="`+s.sick.Name+`"} 1`)
 	for _, n := range s.Nodes {
 		if code, why := s.get(n, "/readyz"); (code == http.StatusOK) == (n == s.sick) {

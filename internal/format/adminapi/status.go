@@ -66,6 +66,7 @@ type Node struct {
 	Slots    int64  `json:"slots"`
 	Serves   bool   `json:"serves"` // it is a member that is alive and holds a lease
 
+	Unfit   string   `json:"unfit,omitempty"`   // what ails this member so that no other should restart
 	Figures *Figures `json:"figures,omitempty"` // nil if the node did not report
 }
 
