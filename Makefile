@@ -76,7 +76,7 @@ test-faults: ## test pauses, packet loss and disk faults of real processes, and 
 	RLSERVER_TEST_FAULTS=1 RLSERVER_TEST_SOAK=$(SOAK) go test ./tests/faults -count=1 -timeout 0 -v -run TestFault $(ARGS)
 
 .PHONY: test-failover
-test-failover: test-deps ## kill, pause and stop each of three nodes behind every proxy, package and Sentinel client; needs an idle machine
+test-failover: test-deps ## kill, pause and stop each of three nodes behind every proxy, package and Redis library; needs an idle machine
 	RLSERVER_TEST_FAILOVER=1 go test -p 1 ./tests/proxies ./tests/install -count=1 -timeout 10m -v -run TestFailover
 	RLSERVER_TEST_FAILOVER=1 go -C tests/clients test . -count=1 -timeout 10m -v -run TestFailover
 

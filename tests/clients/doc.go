@@ -5,5 +5,5 @@
 // With -short, only the Go clients and redis-cli run. scripts/install-test-deps
 // installs the other clients.
 //
-// A new client needs a row in table_test.go.
+// A new client needs a row in table_test.go, and one in ways_table_test.go for its way to fail over.
 package clients

@@ -2,7 +2,6 @@ package clients
 
 import (
 	"flag"
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -32,7 +31,7 @@ func TestDocsSnippets(t *testing.T) {
 		return parts[1] + excerpt(t, parts[2]) + "\n```\n"
 	})
 	all := slices.Concat(clients(), prefixClients())
-	for _, c := range sentinelClients() {
+	for _, c := range failoverClients() {
 		all = append(all, c.client)
 	}
 	for _, c := range all {
@@ -75,22 +74,19 @@ func excerpt(t *testing.T, file string) string {
 	return ""
 }
 
-// TestDocsTable checks the compatibility table in docs/guides/other-languages.md against the tested clients
-// and protocols.
+// TestDocsTable checks that the table of libraries has the way in which each library is tested.
 func TestDocsTable(t *testing.T) {
-	_, doc, _ := strings.Cut(readFile(t, page), "\n## Tested libraries\n")
-	protocols := map[string][]string{}
-	for _, c := range clients() {
-		protocols[c.name] = append(protocols[c.name], fmt.Sprint(c.protocol))
-	}
-	for _, c := range clients() {
-		row := regexp.MustCompile(`(?m)^\| ` + regexp.QuoteMeta(c.name) + ` \| ([^|]+) \| ([^|]+) \|`).FindStringSubmatch(doc)
-		if row == nil {
-			t.Errorf("%s has no row for %s", page, c.name)
+	rows := strings.Split(readFile(t, page), "\n| ")
+	for _, c := range failoverClients() {
+		library, _, _ := strings.Cut(c.name, " ")
+		link := "| [" + string(c.way) + "](../../tests/clients/" + c.snippet + ") |"
+		i := slices.IndexFunc(rows, func(row string) bool {
+			first, _, linked := strings.Cut(row, link)
+			return linked && strings.Contains(first, library)
+		})
+		if i < 0 {
+			t.Errorf("%s has no row for %s with %s", page, c.name, link)
 			continue
-		}
-		if want := strings.Join(protocols[c.name], ", "); row[2] != want {
-			t.Errorf("%s: %s is listed with protocol %s, but tested with %s", page, c.name, row[2], want)
 		}
 		if testing.Short() {
 			continue
@@ -98,8 +94,8 @@ func TestDocsTable(t *testing.T) {
 		// Only log a version mismatch, because distributions ship different versions. Ignore
 		// libraries that are not installed.
 		out, err := servertest.RunOnce(".", c.version...)
-		if got := strings.TrimPrefix(out, "v"); err == nil && got != row[1] {
-			t.Logf("*** %s: %s %s is installed, but the page lists %s", page, c.name, got, row[1])
+		if got := strings.TrimPrefix(out, "v"); err == nil && !strings.Contains(rows[i], " "+got) {
+			t.Logf("*** %s: %s %s is installed, but the page lists another version", page, c.name, got)
 		}
 	}
 }

@@ -88,16 +88,7 @@ func clients() []client {
 			version:  []string{"php", "-r", `echo (new ReflectionExtension("redis"))->getVersion();`},
 			install:  byApt + "php-cli php-redis",
 		},
-		{
-			name:     "hiredis",
-			snippet:  "c/limiter.c",
-			build:    []string{"gcc", "-Wall", "-Wextra", "-Werror", "-o", filepath.Join(bin, "hiredis"), "c/limiter.c", "-lhiredis"},
-			run:      []string{filepath.Join(bin, "hiredis")},
-			protocol: 2,
-			version: []string{"sh", "-c", `printf '#include <hiredis/hiredis.h>\nHIREDIS_MAJOR.HIREDIS_MINOR.HIREDIS_PATCH' |
-				gcc -E -P - | tail -1 | tr -d ' '`},
-			install: byApt + "gcc libc6-dev libhiredis-dev",
-		},
+		hiredis("limiter"),
 		{
 			name:     "Perl's Redis",
 			snippet:  "perl/limiter.pl",
@@ -106,6 +97,21 @@ func clients() []client {
 			version:  []string{"perl", "-MRedis", "-e", "print Redis->VERSION"},
 			install:  byApt + "libredis-perl",
 		},
+	}
+}
+
+// hiredis describes a program in the c directory.
+func hiredis(program string) client {
+	source, binary := "c/"+program+".c", filepath.Join(bin, "hiredis-"+program)
+	return client{
+		name:     "hiredis",
+		snippet:  source,
+		build:    []string{"gcc", "-Wall", "-Wextra", "-Werror", "-o", binary, source, "-lhiredis"},
+		run:      []string{binary},
+		protocol: 2,
+		version: []string{"sh", "-c", `printf '#include <hiredis/hiredis.h>\nHIREDIS_MAJOR.HIREDIS_MINOR.HIREDIS_PATCH' |
+			gcc -E -P - | tail -1 | tr -d ' '`},
+		install: byApt + "gcc libc6-dev libhiredis-dev",
 	}
 }
 

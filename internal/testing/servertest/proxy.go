@@ -56,9 +56,9 @@ func NewProxy(fault Fault, word string, servers ...string) (*Proxy, error) {
 		p.Addrs = append(p.Addrs, listener.Addr().String())
 		_, from, _ := strings.Cut(server, ":")
 		_, to, _ := strings.Cut(listener.Addr().String(), ":")
-		// Replace the server's port with the proxy's in the replies MOVED, CLUSTER SLOTS and CLUSTER
-		// SHARDS. Each prefix is the text before the port in one of these replies.
-		for _, prefix := range []string{" 127.0.0.1:", "127.0.0.1\r\n:", "port\r\n:"} {
+		// Replace the server's port with the proxy's in the replies MOVED, CLUSTER SLOTS, CLUSTER
+		// SHARDS and SENTINEL. Each prefix is the text before the port in one of these replies.
+		for _, prefix := range []string{" 127.0.0.1:", "127.0.0.1\r\n:", "port\r\n:", "$5\r\n"} {
 			replacements = append(replacements, prefix+from+"\r\n", prefix+to+"\r\n")
 		}
 		replacements = append(replacements, ":"+from+"@", ":"+to+"@") // CLUSTER NODES; both ports have five digits

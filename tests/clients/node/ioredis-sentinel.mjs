@@ -1,7 +1,7 @@
-// Asks for a decision 20 times a second. Takes the nodes' comma-separated addresses, a login, the library, and for TLS
-// a CA file.
+// Asks for a decision for each key on standard input. Takes the nodes' comma-separated addresses, a login, the library,
+// and for TLS a CA file.
 import { readFileSync } from 'node:fs';
-import { setTimeout } from 'node:timers/promises';
+import { createInterface } from 'node:readline';
 
 const [addresses, username, password, library, ca] = process.argv.slice(2);
 const { Redis } = await import(library);
@@ -15,12 +15,13 @@ const redis = new Redis({
   tls, sentinelTLS: tls, enableTLSForSentinelMode: true,
   commandTimeout: 200, sentinelCommandTimeout: 200, connectTimeout: 500, socketTimeout: 500,
   maxRetriesPerRequest: 0, enableOfflineQueue: false, enableReadyCheck: false,
+  disableClientInfo: true, // otherwise ioredis 5 never connects again if a node fails during the login
 });
 
-redis.on('error', (error) => console.log('error', error.message));
-for (;; await setTimeout(50)) {
+redis.on('error', (error) => console.error(error.message));
+for await (const key of createInterface({ input: process.stdin })) {
   try {
-    console.log('allowed', (await redis.call('RL.ALLOW', username, 1000, '1s'))[0]);
+    console.log('allowed', (await redis.call('RL.ALLOW', key, 10, '1d'))[0]);
   } catch (error) {
     console.log('error', error.message);
   }

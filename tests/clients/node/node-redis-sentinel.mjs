@@ -1,4 +1,6 @@
-// Asks for a decision 20 times a second. Takes the nodes' comma-separated addresses, a login, and the library.
+// Asks for a decision for each key on standard input. Takes the nodes' comma-separated addresses, a login, and the
+// library.
+import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 
 const [addresses, username, password, library] = process.argv.slice(2);
@@ -12,11 +14,11 @@ const redis = createSentinel({
   maxCommandRediscovers: 0, scanInterval: 10000,
 });
 
-redis.on('error', (error) => console.log('error', error.message ?? error));
+redis.on('error', (error) => console.error(error.message ?? error));
 await redis.connect();
-for (;; await setTimeout(50)) {
+for await (const key of createInterface({ input: process.stdin })) {
   try {
-    const reply = redis.sendCommand(false, ['RL.ALLOW', username, '1000', '1s']);
+    const reply = redis.sendCommand(false, ['RL.ALLOW', key, '10', '1d']);
     const timeout = setTimeout(200).then(() => Promise.reject(new Error('timeout')));
     console.log('allowed', (await Promise.race([reply, timeout]))[0]);
   } catch (error) {

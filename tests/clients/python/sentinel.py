@@ -1,7 +1,6 @@
-"""Asks for a decision 20 times a second. Takes the nodes' comma-separated addresses, a login, and for TLS a CA file."""
+"""Asks for a decision for each key on standard input. Takes the nodes' addresses, a login, and for TLS a CA file."""
 
 import sys
-import time
 
 from redis import RedisError, Sentinel
 from redis.backoff import NoBackoff
@@ -16,9 +15,8 @@ options = dict(username=user, password=password, socket_timeout=0.2, socket_conn
 options["retry"] = Retry(NoBackoff(), 0)
 r = Sentinel(nodes, sentinel_kwargs=options, **options).master_for("rlserver")
 
-while True:
+for key in sys.stdin:
     try:
-        print("allowed", r.execute_command("RL.ALLOW", user, 1000, "1s")[0], flush=True)
+        print("allowed", r.execute_command("RL.ALLOW", key.strip(), 10, "1d")[0], flush=True)
     except RedisError as error:
         print("error", error, flush=True)
-    time.sleep(0.05)

@@ -1,4 +1,4 @@
-# Asks for a decision 20 times a second. Takes the nodes' comma-separated addresses and a login.
+# Asks for a decision for each key on standard input. Takes the nodes' comma-separated addresses and a login.
 require "redis"
 
 addresses, username, password = ARGV
@@ -10,11 +10,8 @@ login = { username: username, password: password }
 sentinels = nodes.map { |node| node.merge(login) }
 redis = Redis.new(url: "redis://rlserver", sentinels: sentinels, timeout: 0.2, reconnect_attempts: 0, **login)
 
-loop do
-  begin
-    puts "allowed #{redis.call("RL.ALLOW", username, 1000, "1s").first}"
-  rescue Redis::BaseError => e
-    puts "error #{e.message}"
-  end
-  sleep 0.05
+$stdin.each_line(chomp: true) do |key|
+  puts "allowed #{redis.call("RL.ALLOW", key, 10, "1d").first}"
+rescue Redis::BaseError => e
+  puts "error #{e.message}"
 end

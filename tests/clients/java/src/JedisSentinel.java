@@ -1,4 +1,5 @@
 import java.util.List;
+import java.util.Scanner;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import redis.clients.jedis.DefaultJedisClientConfig;
@@ -6,9 +7,9 @@ import redis.clients.jedis.HostAndPort;
 import redis.clients.jedis.RedisSentinelClient;
 import redis.clients.jedis.exceptions.JedisException;
 
-/** Asks for a decision 20 times a second. Takes the nodes' comma-separated addresses and a login. */
+/** Asks for a decision for each key on standard input. Takes the nodes' comma-separated addresses and a login. */
 final class JedisSentinel {
-    public static void main(String[] args) throws InterruptedException {
+    public static void main(String[] args) {
         var nodes = Stream.of(args[0].split(",")).map(HostAndPort::from).collect(Collectors.toSet());
         String user = args[1];
         String password = args[2];
@@ -18,14 +19,13 @@ final class JedisSentinel {
         var redis = RedisSentinelClient.builder().masterName("rlserver").sentinels(nodes)
                 .clientConfig(config).sentinelClientConfig(config).build();
 
-        while (true) {
+        for (var keys = new Scanner(System.in); keys.hasNext();) {
             try {
-                var d = redis.executeCommand(JedisLimiter.command("RL.ALLOW").key(user).add(1000).add("1s"));
+                var d = redis.executeCommand(JedisLimiter.command("RL.ALLOW").key(keys.next()).add(10).add("1d"));
                 System.out.println("allowed " + ((List<?>) d).get(0));
             } catch (JedisException e) {
                 System.out.println("error " + e);
             }
-            Thread.sleep(50);
         }
     }
 }

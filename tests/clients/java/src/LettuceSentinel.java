@@ -5,11 +5,12 @@ import io.lettuce.core.RedisURI;
 import io.lettuce.core.codec.StringCodec;
 import io.lettuce.core.masterreplica.MasterReplica;
 import java.time.Duration;
+import java.util.Scanner;
 import java.util.stream.Stream;
 
-/** Asks for a decision 20 times a second. Takes the nodes' comma-separated addresses and a login. */
+/** Asks for a decision for each key on standard input. Takes the nodes' comma-separated addresses and a login. */
 final class LettuceSentinel {
-    public static void main(String[] args) throws InterruptedException {
+    public static void main(String[] args) {
         var nodes = Stream.of(args[0].split(",")).map(address -> RedisURI.create("redis://" + address)).toList();
         String user = args[1];
         String password = args[2];
@@ -26,14 +27,13 @@ final class LettuceSentinel {
         var redis = MasterReplica.connect(client, StringCodec.UTF8, uri.withTimeout(timeout).build());
         redis.setTimeout(Duration.ofMillis(200));
 
-        while (true) {
+        for (var keys = new Scanner(System.in); keys.hasNext();) {
             try {
-                var d = LettuceLimiter.send(redis.async(), "RL.ALLOW", user, "1000", "1s").join();
+                var d = LettuceLimiter.send(redis.async(), "RL.ALLOW", keys.next(), "10", "1d").join();
                 System.out.println("allowed " + d.get(0));
             } catch (RuntimeException e) {
                 System.out.println("error " + e);
             }
-            Thread.sleep(50);
         }
     }
 }
