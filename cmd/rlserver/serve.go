@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"net"
 	"os"
 
 	"github.com/rlserver/rlserver/internal/config"
@@ -26,10 +28,27 @@ func serve(ctx context.Context, cfg *config.Config, platform node.Platform, hang
 	defer context.AfterFunc(ctx, n.Stop)()
 	running := n.Running()
 	go reloadOnHangup(n, hangup)
+	if err := notifySystemd(os.Getenv("NOTIFY_SOCKET")); err != nil {
+		log.Warn("systemd has not learned of the start", "error", err)
+	}
 	if cfg.HugePages {
 		go useHugePages(running)
 	}
 	return n.Wait()
+}
+
+// notifySystemd ends the start of a unit with Type=notify. The node need not be ready for that, because
+// its peers may be started only afterwards.
+func notifySystemd(socket string) error {
+	if socket == "" {
+		return nil
+	}
+	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket})
+	if err != nil {
+		return err
+	}
+	_, err = conn.Write([]byte("READY=1"))
+	return errors.Join(err, conn.Close())
 }
 
 func reloadOnHangup(n *node.Node, hangup <-chan os.Signal) {

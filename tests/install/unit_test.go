@@ -33,6 +33,13 @@ func TestUnitWaitsForTheClock(t *testing.T) {
 	}
 }
 
+// With any other type, a reload could come before the process handles SIGHUP.
+func TestUnitWaitsForTheProcess(t *testing.T) {
+	if kind := unitSetting(t, "Type"); !slices.Equal(kind, []string{"notify"}) {
+		t.Errorf("the unit has the type %q", kind)
+	}
+}
+
 // unitSetting returns the words of a setting that the unit has once.
 func unitSetting(t *testing.T, name string) []string {
 	t.Helper()
