@@ -47,6 +47,7 @@ type Persister struct {
 	timer     *disktime.Timer
 	probed    snapshot.FS
 	writing   atomic.Bool  // the step in progress began with changed buckets
+	unprobed  atomic.Bool  // buckets have changed since the last call of probe
 	savedUpTo atomic.Int64 // the journal has all changes before this time, in Unix nanoseconds; 0 before the first step
 
 	mayOpen    <-chan struct{}

@@ -15,6 +15,9 @@ import (
 const (
 	probeFile     = "disk-probe"
 	probeInterval = 2 * time.Second
+	// A probe writes about 30 KB. So there are few while no bucket changes and no sync takes suspectSync.
+	idleProbeInterval = 30 * time.Second
+	suspectSync       = 100 * time.Millisecond
 )
 
 // timedFS times the syncs of journals. Those of a snapshot carry more data, and may take longer on a sound disk.
@@ -52,6 +55,7 @@ func (p *Persister) timed(disk *snapshot.Disk, step func(now int64)) {
 	defer end(0)
 	begun, before, changed := p.now(), disk.Stats().JournalBytes, p.hasChanges()
 	p.writing.Store(changed)
+	p.unprobed.CompareAndSwap(false, changed)
 	step(begun)
 	after := disk.Stats()
 	saved := !changed || after.JournalBytes > before
@@ -88,7 +92,8 @@ func (p *Persister) watchDisk(ctx context.Context) {
 // probe syncs one byte if the journal syncs nothing, so that the disk of an idle node is timed too. It runs beside
 // the journal, which with SyncOff must not wait for a sync. Errors are left to the journal and the check of the space.
 func (p *Persister) probe() {
-	if !p.timer.IdleFor(probeInterval * 3 / 4) {
+	needed := p.unprobed.Swap(false) || p.timer.Slowest() >= suspectSync || p.timer.IdleFor(idleProbeInterval)
+	if !needed || !p.timer.IdleFor(probeInterval*3/4) {
 		return
 	}
 	end := p.timer.Begin()

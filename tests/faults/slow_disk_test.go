@@ -77,7 +77,25 @@ func TestElectionWithASlowFollower(t *testing.T) {
 	}
 }
 
-const diskNamedWithin = 15 * time.Second
+const (
+	diskNamedWithin     = 15 * time.Second
+	idleDiskNamedWithin = 45 * time.Second
+)
+
+func TestIdleNodeSparesItsDisk(t *testing.T) {
+	withSingleNode(t, func(t *testing.T, n *harness.Node) {
+		n.Disk().SetSyncTime(time.Second)
+		n.Do(t, "RL.ALLOW key 1000 1d")
+		<-time.After(diskNamedWithin)
+		n.Disk().SetSyncTime(10 * time.Millisecond)
+		<-time.After(diskNamedWithin)
+		before := n.Disk().Syncs()
+		<-time.After(5 * time.Minute)
+		if syncs := n.Disk().Syncs() - before; syncs < 9 || syncs > 10 {
+			t.Errorf("%d syncs in five minutes, want two in each", syncs)
+		}
+	})
+}
 
 func TestSingleNodeNamesItsDisk(t *testing.T) {
 	for _, c := range []struct {
@@ -88,16 +106,22 @@ func TestSingleNodeNamesItsDisk(t *testing.T) {
 	}{
 		{"1s", harness.Hangs, false, "The counts of the last 1"},
 		{"1s", harness.Hangs, true, "No counts are unsaved"},
+		{"off", harness.Hangs, false, "has not answered for"},
 		{"off", harness.Hangs, true, "has not answered for"},
 		{"1h", 300 * time.Millisecond, false, "syncs take 300ms"},
 		{"always", 300 * time.Millisecond, false, "syncs take 300ms"},
+		{"1s", 300 * time.Millisecond, true, "syncs take 300ms"},
 		{"1s", 9 * time.Second, true, "has a slow disk"},
 	} {
 		t.Run(fmt.Sprintf("sync %s, each %s, idle %t", c.sync, c.each, c.idle), func(t *testing.T) {
 			withSingleNode(t, func(t *testing.T, n *harness.Node) {
 				<-time.After(10 * time.Second)
 				n.Disk().SetSyncTime(c.each)
-				for begun := time.Now(); time.Since(begun) < diskNamedWithin-time.Second; <-time.After(time.Second / 2) {
+				within := diskNamedWithin
+				if c.idle {
+					within = idleDiskNamedWithin
+				}
+				for begun := time.Now(); time.Since(begun) < within-time.Second; <-time.After(time.Second / 2) {
 					if !c.idle {
 						n.Do(t, "RL.ALLOW key 1000 1d")
 					}
@@ -151,7 +175,7 @@ func TestOneLongSyncRaisesNothing(t *testing.T) {
 func TestHangingDiskOfAFollowerIsNamed(t *testing.T) {
 	withSlowCluster(t, func(t *testing.T, s *slowCluster) {
 		s.sick.Disk().SetSyncTime(harness.Hangs)
-		<-time.After(diskNamedWithin)
+		<-time.After(idleDiskNamedWithin)
 		for _, n := range s.Nodes {
 			expectStatus(t, n, s.sick.Name+" has a disk that has not answered", `"needs_attention":true`)
 		}
@@ -163,11 +187,14 @@ func TestHangingDiskOfAFollowerIsNamed(t *testing.T) {
 }
 
 func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
-	for _, command := range []string{"PING", "RL.POLICY.SET other TIER other LIMIT 1 WINDOW 1s"} {
+	for command, within := range map[string]time.Duration{
+		"PING": idleDiskNamedWithin,
+		"RL.POLICY.SET other TIER other LIMIT 1 WINDOW 1s": diskNamedWithin,
+	} {
 		t.Run(command, func(t *testing.T) {
 			withSlowCluster(t, func(t *testing.T, s *slowCluster) {
 				s.first.Disk().SetSyncTime(2 * time.Second)
-				for begun := time.Now(); time.Since(begun) < diskNamedWithin; <-time.After(time.Second / 2) {
+				for begun := time.Now(); time.Since(begun) < within; <-time.After(time.Second / 2) {
 					_, _ = s.other.Try(command) // a change gets no answer in time from the first leader
 				}
 				expectStatus(t, s.other, s.first.Name+" has a slow disk")
@@ -189,7 +216,7 @@ func TestAdvisedMultiplierElectsALeader(t *testing.T) {
 	t.Run("advice", func(t *testing.T) {
 		withSlowCluster(t, func(t *testing.T, s *slowCluster) {
 			s.sick.Disk().SetSyncTime(each)
-			<-time.After(diskNamedWithin)
+			<-time.After(idleDiskNamedWithin)
 			expectStatus(t, s.first, "--raft-multiplier "+advised)
 		})
 	})

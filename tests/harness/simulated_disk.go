@@ -17,6 +17,7 @@ const Hangs = 24 * time.Hour
 type SimulatedDisk struct {
 	process context.Context // ends with the process, which then waits for no sync
 
+	syncs        atomic.Int64
 	syncTime     atomic.Int64
 	snapshotTime atomic.Int64
 	changed      background.Signal
@@ -38,8 +39,12 @@ func (d *SimulatedDisk) SetSnapshotSyncTime(more time.Duration) { d.snapshotTime
 // SetFree sets the free space that the disk reports. No write fails for that.
 func (d *SimulatedDisk) SetFree(bytes int64) { d.free.Store(&bytes) }
 
+// Syncs returns how many syncs have begun.
+func (d *SimulatedDisk) Syncs() int64 { return d.syncs.Load() }
+
 // sync takes the time of one sync. It fails if the process ends meanwhile.
 func (d *SimulatedDisk) sync() error {
+	d.syncs.Add(1)
 	for begun := time.Now(); ; {
 		changed := d.changed.Next()
 		left := time.Duration(d.syncTime.Load()) - time.Since(begun)

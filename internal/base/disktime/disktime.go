@@ -28,6 +28,7 @@ type Timer struct {
 	calls    map[uint64]time.Time // when each call in progress began
 	next     uint64
 	lastLook time.Time // zero before the first
+	lastSync time.Time // when the latest sample began
 	samples  []sample  // the oldest first
 }
 
@@ -57,6 +58,7 @@ func (t *Timer) end(id uint64, syncs int) {
 	tooSoon := len(t.samples) > 0 && now.Sub(t.samples[len(t.samples)-1].ended) < sampleGap
 	if syncs > 0 && !tooSoon {
 		t.forget(now)
+		t.lastSync = begun
 		t.samples = append(t.samples, sample{now, now.Sub(begun) / time.Duration(syncs)})
 	}
 }
@@ -103,11 +105,20 @@ func (t *Timer) Usual() time.Duration {
 	return times[(len(times)-1)/2]
 }
 
+// Slowest returns the longest of the syncs that count, or 0 if there is none.
+func (t *Timer) Slowest() (longest time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.forget(t.now())
+	for _, s := range t.samples {
+		longest = max(longest, s.took)
+	}
+	return longest
+}
+
 // IdleFor reports whether no call is in progress, and no sync that counts has begun within d.
 func (t *Timer) IdleFor(d time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := t.now()
-	recent := func(s sample) bool { return now.Sub(s.ended)+s.took < d }
-	return len(t.calls) == 0 && !slices.ContainsFunc(t.samples, recent)
+	return len(t.calls) == 0 && t.now().Sub(t.lastSync) >= d
 }
