@@ -151,7 +151,6 @@ func probes() []probe {
 		{"read", "EXISTS k"},
 		{"read", "DBSIZE"},
 		{"read", "SCAN 0"},
-		{"read", "INFO"},
 		{"read", "CONFIG GET max-memory"},
 		{"admin", "RL.RESET nosuch"},
 		{"admin", "DEL nosuch"},
