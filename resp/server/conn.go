@@ -167,6 +167,9 @@ func (c *conn) linger() {
 		return
 	}
 	under := underlying(c.net)
+	if tcp, ok := under.(interface{ CloseWrite() error }); ok && under != c.net {
+		_ = tcp.CloseWrite() // some libraries, such as Lettuce, ignore the end of TLS
+	}
 	if under.SetReadDeadline(cfg.Deadline(lingerTime)) == nil {
 		// Discard input until the client closes the connection or lingerTime has passed.
 		_, _ = io.Copy(io.Discard, under)

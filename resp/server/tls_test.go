@@ -127,6 +127,32 @@ func TestTLSDeadlineInsideRecord(t *testing.T) {
 	})
 }
 
+// Lettuce ignores the end of TLS, and would send its commands in vain for as long as the server lingers.
+func TestDismissEndsTCPBelowTLS(t *testing.T) {
+	withFakeTimeTLS(t, func(t *testing.T, f *fixture, ln *pipes, clientSide *tls.Config) {
+		tcp := &halfClosing{}
+		p := ln.dial(t, func(c net.Conn) net.Conn { tcp.Conn = c; return tcp }).startTLS(t, clientSide)
+		p.roundTrip(ping, "+PONG\r\n")
+		f.Dismiss()
+		p.expectEnd()
+		synctest.Wait()
+		if !tcp.ended {
+			t.Error("the sending side of TCP is still open")
+		}
+	})
+}
+
+type halfClosing struct {
+	net.Conn
+
+	ended bool
+}
+
+func (h *halfClosing) CloseWrite() error {
+	h.ended = true
+	return nil
+}
+
 // pausingConn pauses in the middle of each write.
 type pausingConn struct {
 	net.Conn
