@@ -3,6 +3,7 @@ import io.lettuce.core.api.async.BaseRedisAsyncCommands;
 import io.lettuce.core.codec.ByteArrayCodec;
 import io.lettuce.core.output.ArrayOutput;
 import io.lettuce.core.protocol.CommandArgs;
+import io.lettuce.core.protocol.ProtocolKeyword;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
@@ -13,6 +14,16 @@ import org.springframework.data.redis.core.StringRedisTemplate;
 
 /** Asks through Spring's RedisTemplate. Takes a host and a port. */
 final class SpringTemplate {
+    @SuppressWarnings("deprecation") // of name(), which Spring Boot 3.4 still needs
+    private enum Command implements ProtocolKeyword {
+        ALLOW;
+
+        @Override
+        public byte[] getBytes() {
+            return "RL.ALLOW".getBytes();
+        }
+    }
+
     public static void main(String[] args) {
         var factory = new LettuceConnectionFactory(args[0], Integer.parseInt(args[1]));
         factory.start();
@@ -34,7 +45,7 @@ final class SpringTemplate {
         var args = new CommandArgs<>(ByteArrayCodec.INSTANCE).add(key).add(2).add("1h");
         return template.execute((RedisCallback<List<Object>>) connection -> {
             var lettuce = (BaseRedisAsyncCommands<byte[], byte[]>) connection.getNativeConnection();
-            var reply = lettuce.dispatch("RL.ALLOW"::getBytes, new ArrayOutput<>(ByteArrayCodec.INSTANCE), args);
+            var reply = lettuce.dispatch(Command.ALLOW, new ArrayOutput<>(ByteArrayCodec.INSTANCE), args);
             return LettuceFutures.awaitOrCancel(reply, timeoutMs, TimeUnit.MILLISECONDS);
         });
     }

@@ -5,7 +5,6 @@ import jakarta.servlet.ServletException;
 import jakarta.servlet.http.HttpServletRequest;
 import jakarta.servlet.http.HttpServletResponse;
 import java.io.IOException;
-import java.util.Map;
 import java.util.Objects;
 import java.util.regex.Pattern;
 import org.springframework.core.annotation.Order;
@@ -16,8 +15,7 @@ import org.springframework.web.filter.OncePerRequestFilter;
 @Component
 @Order(-200) // after a form's method override, and before Spring Security, which answers logins itself
 class LimitFilter extends OncePerRequestFilter {
-    // Names by API key. A key must not become a client, because clients are shown in clear.
-    private static final Map<String, String> CUSTOMERS = Map.of("ada-secret", "ada", "bob-secret", "bob");
+    private static final Pattern HEALTH = Pattern.compile("/actuator/health(/liveness|/readiness)?");
     // Spring routes /items/.. to /items/{id}, so a path with a dot segment is refused.
     private static final Pattern DOT_SEGMENT = Pattern.compile("/\\.\\.?(/|$)");
 
@@ -28,18 +26,21 @@ class LimitFilter extends OncePerRequestFilter {
     }
 
     @Override
+    protected boolean shouldNotFilter(HttpServletRequest request) {
+        return HEALTH.matcher(request.getRequestURI()).matches();
+    }
+
+    @Override
     protected void doFilterInternal(HttpServletRequest request, HttpServletResponse response, FilterChain chain)
             throws ServletException, IOException {
-        String address = request.getRemoteAddr();
-        String key = request.getHeader("X-Api-Key");
-        String client = key == null ? address : CUSTOMERS.getOrDefault(key, address);
+        String key = Objects.toString(request.getHeader("X-Api-Key"), "");
         // Send the path as the visitor wrote it. getServletPath would hide /../ from rlserver.
         String path = request.getRequestURI();
         String query = Objects.toString(request.getQueryString(), "");
         query = query.substring(0, Math.min(query.length(), 8193)); // enough for rlserver to see that it is too long
         Limiter.Decision decision;
         try {
-            decision = limiter.check(client, address, request.getMethod() + " " + path + "?" + query);
+            decision = limiter.check(request.getRemoteAddr(), request.getMethod() + " " + path + "?" + query, key);
         } catch (IllegalArgumentException e) {
             response.sendError(400);
             return;
