@@ -36,7 +36,7 @@ func TestStartIsReportedToSystemd(t *testing.T) {
 		_ = systemd.SetReadDeadline(time.Now().Add(servertest.Timeout))
 		message := make([]byte, 100)
 		if n, err := systemd.Read(message); string(message[:max(n, 0)]) != "READY=1" {
-			t.Fatalf("systemd got %q, %v:\n%s", message, err, server.Log)
+			t.Fatalf("systemd got %q, %v:\n%s", message[:max(n, 0)], err, server.Log)
 		}
 		server.Signal(t, syscall.SIGHUP)
 		server.ExpectLog(t, "users reloaded")
