@@ -5,9 +5,8 @@ import (
 	"fmt"
 )
 
-// ErrTooManyIDs means that a bucket cannot take another request ID. Nothing was charged.
-var ErrTooManyIDs = errors.New(
-	"too many IDs in flight on this key: add ONCE to an ID that only guards against retries, or raise --max-log")
+// ErrTooManyIDs means that a concurrency limit cannot take another request ID. Nothing was charged.
+var ErrTooManyIDs = errors.New("too many IDs in flight on this key: lower its concurrency limit, or raise --max-log")
 
 // maxRefill is the longest time, in nanoseconds, that an empty bucket may need to become full:
 // 73,000 days. The bound keeps every refill time within an int64.

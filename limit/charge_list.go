@@ -44,11 +44,12 @@ func (l *chargeList) adjust(i int, units, after int64) {
 	l.set(i, Charge{c.Units + units, c.After + after})
 }
 
-// push appends a charge. If the list is full, it first deletes the entries at or before the time
-// cutoff, which changes the positions of the others.
-func (l *chargeList) push(id uint64, at, units, cutoff int64) {
+// push appends a charge. If the list is full, it first deletes the expired entries, which changes the
+// positions of the others.
+func (r *Reservations) push(spec *Spec, id uint64, at, units, now int64) {
+	l := &r.inFlight
 	if l.full() {
-		l.compact(cutoff, true)
+		l.compact(r.inFlightCutoff(spec, now), true)
 	}
 	l.add(IDEntry[Charge]{ID: id, At: at})
 	l.set(len(l.entries)-1, Charge{Units: units})

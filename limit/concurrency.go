@@ -45,7 +45,7 @@ func leaseAnonymously(spec Spec, b *Bucket, now, n int64) {
 	if b.Reservations == nil {
 		b.Reservations = newReservations()
 	}
-	b.Reservations.inFlight.push(0, b.Reservations.stamp(now), min(n, MaxUnits), now-spec.Window)
+	b.Reservations.push(&spec, 0, b.Reservations.stamp(now), min(n, MaxUnits), now)
 }
 
 // setLease makes req.ID hold req.Cost units of a concurrency limit, in place of its earlier units,
@@ -53,7 +53,7 @@ func leaseAnonymously(spec Spec, b *Bucket, now, n int64) {
 func setLease(spec Spec, r *Reservations, now int64, req Request) {
 	r.inFlight.forget(req.ID, false)
 	if !req.End {
-		r.inFlight.push(req.ID, r.stamp(now), req.Cost, now-spec.Window)
+		r.push(&spec, req.ID, r.stamp(now), req.Cost, now)
 		r.inFlight.ids++
 	}
 }

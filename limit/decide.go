@@ -144,7 +144,7 @@ func Refund(spec Spec, b *Bucket, now, n int64) (refunded, remaining int64, err 
 	if n = min(n, refundable(&spec, b, now)); n > 0 {
 		if next, given := algo.refund(spec.params(), b.counts(), now, n); given > 0 {
 			b.setCounts(next)
-			b.Reservations.recordAnonymous(now, -given)
+			b.Reservations.recordRefund(&spec, now, given)
 			holdPause(&spec, b, now)
 			refunded = given
 		}

@@ -80,6 +80,20 @@ func (x *idIndex) firstCell(id uint64) int {
 	return int(at)
 }
 
+// oldestOfLast returns the earliest of now and the times of the last n entries that are not deleted. It returns 0
+// if there are fewer.
+func (t *idTable[T]) oldestOfLast(n int, now int64) int64 {
+	for _, e := range slices.Backward(t.entries) {
+		if e.ID == 0 {
+			continue
+		}
+		if now, n = min(now, e.At), n-1; n == 0 {
+			return now
+		}
+	}
+	return 0
+}
+
 func (t *idTable[T]) full() bool { return len(t.entries) == cap(t.entries) }
 
 // add appends an entry. The table must not be full.

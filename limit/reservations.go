@@ -1,11 +1,21 @@
 package limit
 
+import "slices"
+
 // InFlightTTL and EndedTTL are how long a bucket keeps a request ID after its last call, in
 // nanoseconds: before and after the request has ended. Concurrency uses Spec.Window instead of
-// InFlightTTL.
+// InFlightTTL. A quota, which has a Window of at least QuotaTTL, uses that for both.
 const (
 	InFlightTTL = 600 * second
 	EndedTTL    = 10 * second
+	QuotaTTL    = 24 * 3600 * second
+)
+
+// A busy quota cannot keep the IDs of a whole day: they take memory, and each copy repeats those in flight. So an ID
+// may be deleted once this many others, in flight or ended like it, are newer by InFlightTTL or EndedTTL.
+const (
+	keptInFlight = 1000
+	keptEnded    = 32
 )
 
 // maxEnded is how many of the newest ended requests a bucket is sure to keep for the whole 10 seconds
@@ -117,7 +127,7 @@ func (r *Reservations) Expired(spec Spec, now int64) bool {
 		return true
 	}
 	age := now - r.lastCall
-	return age >= EndedTTL && (age >= spec.idTTL() || r.Len() == 0 && leasedUnits(spec, r, now) == 0)
+	return age >= spec.endedTTL() && (age >= spec.IDTTL() || r.Len() == 0 && leasedUnits(spec, r, now) == 0)
 }
 
 // Trim frees the memory of expired IDs. That takes linear time, so for more than 1,024 entries Trim
@@ -127,8 +137,32 @@ func (r *Reservations) Trim(spec Spec, now int64) {
 		return
 	}
 	r.lastTrim = uint32(now / second)
-	r.inFlight.compact(now-spec.idTTL(), false)
-	r.compactEnded(now, false)
+	r.inFlight.compact(r.inFlightCutoff(&spec, now), false)
+	r.compactEnded(r.endedCutoff(&spec, now), false)
+}
+
+// Shed deletes IDs early, to free memory: the ended ones that are at least age nanoseconds old, and those in flight that
+// have had the same part of InFlightTTL. It reports whether any are left. It must not be used with Concurrency.
+func (r *Reservations) Shed(now, age int64) (left bool) {
+	now = max(now, r.lastCall)
+	r.inFlight.compact(now-age*(InFlightTTL/EndedTTL), false)
+	r.compactEnded(now-age, false)
+	return len(r.inFlight.entries)+len(r.ended.entries) > 0
+}
+
+// MakeRoom deletes the oldest IDs of the list that req would grow: half of the ended ones, or a quarter of those in
+// flight, by their last calls. It must not be used with Concurrency.
+func (r *Reservations) MakeRoom(req Request) {
+	if all := r.ended.entries; req.Ends() {
+		r.ended.truncate(len(appendReplies(all[:0], all, len(all)/2, 0)), false)
+		return
+	}
+	times := make([]int64, 0, len(r.inFlight.entries))
+	for _, e := range r.inFlight.entries {
+		times = append(times, e.At)
+	}
+	slices.Sort(times)
+	r.inFlight.compact(times[len(times)/4], false)
 }
 
 // Copy returns a copy of r with only the unexpired IDs, or nil if there are none. If since is 0, the
@@ -146,8 +180,9 @@ func (r *Reservations) CopyTo(c *Reservations, spec Spec, now int64, since uint6
 	}
 	c.lastCall, c.lastCharge = r.lastCall, r.lastCharge
 	c.inFlight.index, c.inFlight.sums, c.ended.index = nil, nil, nil
-	r.inFlight.expire(now - spec.idTTL())
-	c.inFlight.entries, c.inFlight.ids = r.inFlight.appendLive(c.inFlight.entries[:0], now-spec.idTTL()), r.inFlight.ids
+	cutoff := r.inFlightCutoff(&spec, now)
+	r.inFlight.expire(cutoff)
+	c.inFlight.entries, c.inFlight.ids = r.inFlight.appendLive(c.inFlight.entries[:0], cutoff), r.inFlight.ids
 
 	// Copy the replies of newly ended requests. Always include the newest reply, so that the copy
 	// expires no earlier than r.
@@ -155,7 +190,7 @@ func (r *Reservations) CopyTo(c *Reservations, spec Spec, now int64, since uint6
 	if since != 0 {
 		newlyEnded = uint64(uint32(r.endedCount - since))
 	}
-	c.ended.entries = appendReplies(c.ended.entries[:0], ended, int(min(max(newlyEnded, 1), maxEnded)), now)
+	c.ended.entries = appendReplies(c.ended.entries[:0], ended, int(min(max(newlyEnded, 1), maxEnded)), r.endedCutoff(&spec, now))
 	c.endedCount = uint64(len(c.ended.entries))
 	if len(c.inFlight.entries)+len(c.ended.entries) == 0 {
 		c = nil
@@ -165,7 +200,7 @@ func (r *Reservations) CopyTo(c *Reservations, spec Spec, now int64, since uint6
 
 // Merge applies later, a newer result of Copy for the same bucket, to r. It replaces r's requests in
 // flight, and adds to r's ended requests. The caller must not use later afterwards.
-func (r *Reservations) Merge(later *Reservations, now int64) {
+func (r *Reservations) Merge(spec Spec, later *Reservations, now int64) {
 	r.inFlight = later.inFlight
 	// Copy a single charge into r's own array. Its slice may point into the struct later, which the
 	// garbage collector could then not free.
@@ -175,7 +210,7 @@ func (r *Reservations) Merge(later *Reservations, now int64) {
 	r.raises++
 	r.lastCall, r.lastCharge = max(r.lastCall, later.lastCall), max(r.lastCharge, later.lastCharge)
 	for _, e := range later.ended.entries {
-		r.addEnded(e, now)
+		r.addEnded(&spec, e, now)
 	}
 }
 
@@ -193,20 +228,20 @@ func (r *Reservations) charges(spec *Spec, id uint64, now int64, buf []int) []in
 		return buf
 	}
 	found := r.inFlight.find(id, buf)
-	if len(found) > 0 && now-r.inFlight.entries[found[0]].At >= spec.idTTL() {
+	if len(found) > 0 && now-r.inFlight.entries[found[0]].At >= spec.IDTTL() {
 		return buf
 	}
 	return found
 }
 
-// reply returns the reply of id, if its request ended less than EndedTTL ago.
-func (r *Reservations) reply(id uint64, now int64) (Reply, bool) {
+// reply returns the reply of id, if its request has ended and not expired.
+func (r *Reservations) reply(spec *Spec, id uint64, now int64) (Reply, bool) {
 	if r == nil {
 		return Reply{}, false
 	}
 	var buf [1]int
 	for _, i := range r.ended.find(id, buf[:0]) {
-		if e := &r.ended.entries[i]; now-e.At < EndedTTL {
+		if e := &r.ended.entries[i]; now-e.At < spec.endedTTL() {
 			return e.Value, true
 		}
 	}
@@ -214,10 +249,10 @@ func (r *Reservations) reply(id uint64, now int64) (Reply, bool) {
 }
 
 // addEnded stores a reply, in place of any earlier reply for the same ID.
-func (r *Reservations) addEnded(e IDEntry[Reply], now int64) {
+func (r *Reservations) addEnded(spec *Spec, e IDEntry[Reply], now int64) {
 	r.ForgetEnded(e.ID)
 	if r.ended.full() {
-		r.compactEnded(now, true)
+		r.compactEnded(r.endedCutoff(spec, now), true)
 	}
 	r.ended.add(e)
 	r.endedCount++
@@ -234,31 +269,55 @@ func (r *Reservations) ForgetEnded(id uint64) {
 	}
 }
 
-// HalveEnded deletes the older half of the replies, which makes room for new ones without more memory.
-func (r *Reservations) HalveEnded(now int64) {
+func (r *Reservations) compactEnded(cutoff int64, grow bool) {
 	all := r.ended.entries
-	r.ended.truncate(len(appendReplies(all[:0], all, len(all)/2, now)), false)
+	r.ended.truncate(len(appendReplies(all[:0], all, maxEnded, cutoff)), grow)
 }
 
-func (r *Reservations) compactEnded(now int64, grow bool) {
-	all := r.ended.entries
-	r.ended.truncate(len(appendReplies(all[:0], all, maxEnded, now)), grow)
-}
-
-// appendReplies appends the newest n replies of src to dst, except deleted and expired ones.
-func appendReplies(dst, src []IDEntry[Reply], n int, now int64) []IDEntry[Reply] {
+// appendReplies appends the newest n replies of src to dst, except deleted ones and those at or before cutoff.
+func appendReplies(dst, src []IDEntry[Reply], n int, cutoff int64) []IDEntry[Reply] {
 	for _, e := range src[max(len(src)-n, 0):] {
-		if e.ID != 0 && now-e.At < EndedTTL {
+		if e.ID != 0 && e.At > cutoff {
 			dst = append(dst, e)
 		}
 	}
 	return dst
 }
 
-// idTTL returns how long an ID stays in flight after its last call.
-func (s *Spec) idTTL() int64 {
-	if s.Algorithm == Concurrency {
+// inFlightCutoff returns the time up to which the last call of an ID in flight lets it be deleted.
+func (r *Reservations) inFlightCutoff(spec *Spec, now int64) int64 {
+	if !spec.IsQuota() {
+		return now - spec.IDTTL()
+	}
+	return max(now-QuotaTTL, r.inFlight.oldestOfLast(keptInFlight, now)-InFlightTTL)
+}
+
+// endedCutoff is inFlightCutoff for an ended ID.
+func (r *Reservations) endedCutoff(spec *Spec, now int64) int64 {
+	if !spec.IsQuota() {
+		return now - EndedTTL
+	}
+	return max(now-QuotaTTL, r.ended.oldestOfLast(keptEnded, now)-EndedTTL)
+}
+
+// IsQuota reports whether s counts units over a day or more, so that a customer may pay for its count.
+// The window of a concurrency limit is only a lease.
+func (s *Spec) IsQuota() bool { return s.Window >= QuotaTTL && s.Algorithm != Concurrency }
+
+// IDTTL returns how long an ID stays in flight after its last call.
+func (s *Spec) IDTTL() int64 {
+	switch {
+	case s.Algorithm == Concurrency:
 		return s.Window
+	case s.IsQuota():
+		return QuotaTTL
 	}
 	return InFlightTTL
+}
+
+func (s *Spec) endedTTL() int64 {
+	if s.IsQuota() {
+		return QuotaTTL
+	}
+	return EndedTTL
 }

@@ -65,7 +65,7 @@ func TestReservationsBytesMatchTheHeap(t *testing.T) {
 				}
 				if merge {
 					later, _ := b.Reservations.Copy(spec, epoch, 0)
-					b.Reservations.Merge(later, epoch)
+					b.Reservations.Merge(spec, later, epoch)
 				}
 				counted += b.Reservations.Bytes()
 			}

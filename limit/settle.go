@@ -28,7 +28,7 @@ func StateOf(stored, spec Spec, b *Bucket, now int64, id uint64) IDState {
 	if len(b.Reservations.charges(new(withShorterLease(stored, spec)), id, now, buf[:0])) > 0 {
 		return IDInFlight
 	}
-	if _, ok := b.Reservations.reply(id, now); ok {
+	if _, ok := b.Reservations.reply(&stored, id, now); ok {
 		return IDEnded
 	}
 	return IDUnknown
@@ -73,7 +73,7 @@ func decideID(stored, spec *Spec, b *Bucket, charged, now int64, req *Request, d
 	}
 	own := ids.charges(stored, req.ID, now, buf[:0]) // the positions of the request's charges
 	if len(own) == 0 {
-		if reply, ended := ids.reply(req.ID, now); ended {
+		if reply, ended := ids.reply(stored, req.ID, now); ended {
 			*d = Decision{Allowed: 1, Limit: spec.Burst, Remaining: min(reply.Remaining, spec.Burst), ResetMS: reply.ResetMS}
 			return false
 		}
@@ -112,7 +112,7 @@ func decideID(stored, spec *Spec, b *Bucket, charged, now int64, req *Request, d
 	d.setAllowed(spec, b, now, req, 0)
 	if r := b.Reservations; req.End {
 		r.inFlight.clearIfUnused()
-		r.addEnded(IDEntry[Reply]{req.ID, r.stamp(now), Reply{d.Remaining, d.ResetMS}}, now)
+		r.addEnded(spec, IDEntry[Reply]{req.ID, r.stamp(now), Reply{d.Remaining, d.ResetMS}}, now)
 	}
 	return true
 }
@@ -169,13 +169,13 @@ func setCharge(spec *Spec, b *Bucket, now int64, req *Request, own []int) {
 	case len(own) == 0:
 		// Delete any charges that an expired request with the same ID left in the list.
 		list.forget(req.ID, true)
-		list.push(req.ID, at, more, now-InFlightTTL)
+		b.Reservations.push(spec, req.ID, at, more, now)
 		list.ids++
 	case more == 0:
 	case laterUnits(list, own[len(own)-1]) == 0:
 		list.adjust(own[len(own)-1], more, 0)
 	case len(own) < maxCharges:
-		list.push(req.ID, at, more, now-InFlightTTL)
+		b.Reservations.push(spec, req.ID, at, more, now)
 	default:
 		list.adjust(own[len(own)-1], more, 0)
 		list.addAnonymous(more)
@@ -260,15 +260,18 @@ func Exhaust(spec Spec, b *Bucket, at int64) {
 	b.Reservations.recordAnonymous(at, MaxAfter)
 }
 
-// recordAnonymous records that a rate limit charged n units without an ID. A negative n is a refund.
+// recordAnonymous records that a rate limit charged n units without an ID.
 func (r *Reservations) recordAnonymous(now, n int64) {
-	if r == nil {
-		return
-	}
-	r.lastCharge = max(r.lastCharge, now)
-	if n < 0 {
-		r.inFlight.removeAnonymous(-n, now-InFlightTTL)
-	} else {
+	if r != nil {
+		r.lastCharge = max(r.lastCharge, now)
 		r.inFlight.addAnonymous(n)
+	}
+}
+
+// recordRefund records that a rate limit got n units back without an ID.
+func (r *Reservations) recordRefund(spec *Spec, now, n int64) {
+	if r != nil {
+		r.lastCharge = max(r.lastCharge, now)
+		r.inFlight.removeAnonymous(n, now-spec.IDTTL())
 	}
 }

@@ -147,7 +147,7 @@ func (p *keeper) run(c choices, k *key, now int64) {
 		if r, p.since = r.Copy(k.stored, now, p.since); r == nil || p.replica == nil {
 			p.replica = r
 		} else {
-			p.replica.Merge(r, now)
+			p.replica.Merge(k.stored, r, now)
 		}
 		if action == 3 {
 			k.bucket.Reservations, *p = p.replica, keeper{}

@@ -100,12 +100,14 @@ func (m *ledger) waitMS(maxUsed int64) int64 {
 func (m *ledger) free() int64 { return max(m.spec.Burst-m.used(0), 0) }
 
 func (m *ledger) state(r *request) limit.IDState {
-	ttl := int64(10 * minute)
+	ttl, endedTTL := int64(10*minute), int64(10*second)
 	if m.spec.Algorithm == limit.Concurrency {
 		ttl = m.spec.Window
+	} else if m.spec.Window >= day {
+		ttl, endedTTL = day, day
 	}
 	switch {
-	case r != nil && r.reply != nil && m.now < r.lastCall+10*second:
+	case r != nil && r.reply != nil && m.now < r.lastCall+endedTTL:
 		return limit.IDEnded
 	case r != nil && r.reply == nil && m.now < r.lastCall+ttl:
 		return limit.IDInFlight

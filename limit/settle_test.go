@@ -137,7 +137,10 @@ func storeIDs(tb rapid.TB, c choices, a limit.Algorithm) {
 			kept.refund(now, req.Cost)
 			plain.refund(now, req.Cost)
 		case action == 6 && a != limit.Concurrency:
-			spec = c.spec(pick(c, idAlgorithms()[:4]...))
+			// A rate that becomes a quota knows the IDs again that have expired, but are still stored.
+			if next := c.spec(pick(c, idAlgorithms()[:4]...)); next.IsQuota() == spec.IsQuota() {
+				spec = next
+			}
 		case action == 6:
 			spec = c.spec(a)
 		case action == 7 && req.End && kept.used:

@@ -54,7 +54,7 @@ func GiveBack(spec Spec, b *Bucket, now int64, t *Taken) bool {
 		if spec.Algorithm == TokenBucket {
 			units, _ = t.returned.quoRem(spec.Window)
 		}
-		r.recordAnonymous(now, -units)
+		r.recordRefund(&spec, now, units)
 	}
 	return true
 }

@@ -3,13 +3,10 @@ package policy
 import "github.com/rlserver/rlserver/limit"
 
 // QuotaWindow is the shortest window of a quota: a day, in nanoseconds.
-const QuotaWindow int64 = 24 * 3600 * 1_000_000_000
+const QuotaWindow int64 = limit.QuotaTTL
 
-// IsQuota reports whether spec counts units over a day or more, so that a customer may pay for its count.
-// The window of a concurrency limit is only a lease.
-func IsQuota(spec limit.Spec) bool {
-	return spec.Window >= QuotaWindow && spec.Algorithm != limit.Concurrency
-}
+// IsQuota is limit.Spec.IsQuota.
+func IsQuota(spec limit.Spec) bool { return spec.IsQuota() }
 
 // KeepsPrevious reports whether the buckets of a policy with spec keep the used units of their previous window.
 func KeepsPrevious(spec limit.Spec) bool { return spec.Algorithm == limit.FixedWindow && IsQuota(spec) }

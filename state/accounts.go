@@ -178,6 +178,7 @@ func (s *Store) write(at *address, count *account.Count) {
 			sl.revokeTakes(e, 0)
 		}
 		grown = stateBytes(&c.bucket) - stateBytes(new(sl.bucket(e)))
+		s.shedder.count(idBytes(&c.spec, &c.bucket) - s.idBytesOf(sl, e))
 		sl.putCharged(e, &c.bucket, c.now, 0)
 		e.setStrict(c.strict)
 		s.markDirty(sl, e, s.collect)

@@ -20,7 +20,8 @@ const (
 // slotGaps exists while a slot has gaps, or bases or marks of former ones. The slot's lock guards it.
 type slotGaps struct {
 	account.Gaps
-	bases map[*entry][]account.Base
+	bases    map[*entry][]account.Base
+	receipts map[receipt]int64 // the units of each
 }
 
 // gapsOf returns sl.gaps. In a healthy cluster, it does not load that part of the slot into the CPU cache.
@@ -33,7 +34,7 @@ func (s *Store) gapsOf(sl *slot) *slotGaps {
 
 func (s *Store) ensureGaps(sl *slot) *slotGaps {
 	if sl.gaps == nil {
-		sl.gaps = &slotGaps{bases: map[*entry][]account.Base{}}
+		sl.gaps = &slotGaps{bases: map[*entry][]account.Base{}, receipts: map[receipt]int64{}}
 		s.gapSlots.Add(1)
 	}
 	return sl.gaps
@@ -67,6 +68,7 @@ func (s *Store) dropGaps(sl *slot) (had bool) {
 	for _, bases := range sl.gaps.bases {
 		s.memory.adjust(-bytesOfBases(bases))
 	}
+	s.receipts.Add(-int64(len(sl.gaps.receipts)))
 	sl.gaps = nil
 	s.gapSlots.Add(-1)
 	return true

@@ -60,6 +60,7 @@ func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 		s.keepBase(sl, e, &c.bucket, c.now)
 	}
 	stored := s.specs.at(e.bits)
+	ids := idBytes(stored, &c.bucket)
 	var ended *account.Count
 	mayHaveEnded := account.MayHaveEnded(stored, &c.spec, e.a, c.now)
 	if mayHaveEnded || c.adjusts {
@@ -86,6 +87,7 @@ func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 	}
 	e.setStrict(c.strict)
 	s.markDirty(sl, e, s.collect)
+	s.shedder.count(idBytes(&c.spec, &c.bucket) - ids)
 	return grown + stateBytes(&c.bucket) - before
 }
 
@@ -144,6 +146,7 @@ func (s *Store) insertEntry(c *change, collectors Collector) (e *entry, bytes in
 	e.setStrict(c.strict)
 	sl.putCharged(e, &c.bucket, c.now, c.fullIn)
 	s.markDirty(sl, e, collectors)
+	s.shedder.count(idBytes(&c.spec, &c.bucket))
 	isNewKey := c.kind.ofKey()
 	if isNewKey && c.crowded {
 		isNewKey = !sl.flagSiblings(c.hash, e, 0)

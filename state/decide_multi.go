@@ -222,8 +222,8 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 	for i := range t.parts {
 		p, d := &t.parts[i], &out[i]
 		if !p.charges {
-			if p.req.Once {
-				p.slot.revokeTakes(p.entry, p.req.ID) // the client may now learn that the first call was allowed
+			if p.idState == limit.IDEnded {
+				t.recordRepeat(p)
 			}
 			continue
 		}
@@ -250,6 +250,9 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 			p.fullIn = fullInAtLeast(d)
 			return true
 		})
+		if p.req.Once {
+			s.keepReceipt(&p.address, p.req.ID, p.req.Cost)
+		}
 		if t.recordTake(p); p.req.ID != 0 {
 			s.settle(&p.address, &p.req, p.now)
 		}

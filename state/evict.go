@@ -142,8 +142,12 @@ func (s *Store) evictExcess(now int64, req requester) {
 }
 
 // evict tries to delete buckets, and returns their number, which is 0 if it finds no candidate. The
-// number includes candidates that another goroutine charged or deleted first.
+// number includes candidates that another goroutine charged or deleted first. Old request IDs go before
+// any bucket, and count as one.
 func (s *Store) evict(now int64, req requester) int {
+	if s.shedIDs(now) {
+		return 1
+	}
 	if n := s.evictStrangers(now, req); n > 0 || s.lacksRecords() {
 		return n
 	}
@@ -242,6 +246,7 @@ func (s *Store) deleteEntry(sl *slot, h uint64, e *entry) {
 		// journal or replica would keep the used units.
 		s.recordDeletion(sl, e, w, mustRecord)
 	}
+	s.shedder.count(-s.idBytesOf(sl, e))
 	freed := sl.bytes(e) + s.specs.release(e.bits)
 	endsKey := e.kind().ofKey()
 	if e.bits&siblingFlag != 0 {

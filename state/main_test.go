@@ -81,7 +81,7 @@ func mustDecide(tb rapid.TB, s *Store, key string, spec limit.Spec, req limit.Re
 // other goroutine may use the store meanwhile.
 func checkStore(tb rapid.TB, s *Store) {
 	tb.Helper()
-	var keys, policies, copies, memory int64
+	var keys, policies, copies, memory, ids int64
 	refs := map[specKey]int64{}
 	for i := range s.slots {
 		sl := &s.slots[i]
@@ -92,6 +92,7 @@ func checkStore(tb rapid.TB, s *Store) {
 				kept++
 			}
 			memory += sl.bytes(e)
+			ids += s.idBytesOf(sl, e)
 			refs[s.specs.record(e.bits).specKey]++
 			at := s.locate(e.key())
 			var all siblings
@@ -138,6 +139,9 @@ func checkStore(tb rapid.TB, s *Store) {
 	}
 	if got := s.Stats(); s.Len() != keys || got.PolicyKeys != policies || got.Copies != copies {
 		tb.Errorf("Len = %d, %d policy buckets, %d replicas, want %d, %d and %d", s.Len(), got.PolicyKeys, got.Copies, keys, policies, copies)
+	}
+	if got := s.shedder.bytes.Load(); got != ids {
+		tb.Errorf("the IDs are counted as %d bytes, want %d", got, ids)
 	}
 	if len(s.specs.ids) != len(refs) {
 		tb.Errorf("%d specs are interned, want %d", len(s.specs.ids), len(refs))

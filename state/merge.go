@@ -8,10 +8,15 @@ import (
 
 // This file passes units that were counted elsewhere to their accounts.
 
-// Add charges the units that r uses to the bucket with r's key. Only a fixed window is charged beyond its limit.
-// The units of a quota's ended window go to its previous window. After ErrNoRoom, nothing is charged.
+// Add charges the unpaid units of r to the bucket with r's key; see account.Account.Pay.
+// After ErrNoRoom, nothing is charged.
 func (s *Store) Add(slot uint16, r *Record, now int64) error {
-	return s.update(slot, r, now, true, func(a *loaded) { a.Add(r.count()) })
+	r = s.asStored(slot, r, now)
+	return s.update(slot, r, now, true, func(a *loaded) {
+		for _, request := range a.Pay(r.count()) {
+			s.keepReceipt(new(s.locateRecord(slot, r)), request.ID, request.Value.Units)
+		}
+	})
 }
 
 // Merge adds what a slot with gaps lacks of r, a bucket of a copy with the given slot version. Copies may
@@ -39,7 +44,7 @@ func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
 				s.repeatFlush(&s.slots[slot%Slots], c, now)
 			}
 		default:
-			a.Merge(c, version)
+			a.Merge(s.withoutReceipts(slot, r, now), version)
 		}
 	})
 }

@@ -113,6 +113,7 @@ func TestPreviousWindowEndsWithTheNext(t *testing.T) {
 					want = endedWindow{Start: limit.WindowStart(spec, current), End: end, Limit: 1000, Used: used}
 				}
 			}
+			o.wait(limit.QuotaTTL) // for the last ID
 			if left := o.Stats().MemoryBytes; left != 0 {
 				t.Errorf("%d bytes are left", left)
 			}

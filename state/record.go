@@ -336,11 +336,12 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 // overwrite gives e the bucket of c, and keeps the ended request IDs that this lacks. The caller must add grown to
 // the memory account.
 func (s *Store) overwrite(e *entry, c *change) (grown int64) {
-	grown = -c.slot.bytes(e)
+	grown, ids := -c.slot.bytes(e), s.idBytesOf(c.slot, e)
 	if old := c.slot.extra(e).reservations(); old != nil && c.bucket.Reservations != nil {
-		old.Merge(c.bucket.Reservations, c.now)
+		old.Merge(c.spec, c.bucket.Reservations, c.now)
 		c.bucket.Reservations = old
 	}
+	s.shedder.count(idBytes(&c.spec, &c.bucket) - ids)
 	e.setStrict(c.strict)
 	c.slot.putCharged(e, &c.bucket, c.now, c.fullIn)
 	return grown + newBytes(len(c.key), &c.bucket)

@@ -32,12 +32,13 @@ func (s *Store) decideAlone(q *decideArgs, d *limit.Decision) error {
 
 // reserveID reserves the memory that storing q's request ID can add to e. ok is true only in the
 // usual case: e has q's spec and no sibling, is no sliding log, and has an ID table within its limits; the slot has
-// no charges recorded for GiveBack; and the bytes are available without eviction.
+// no charges recorded for GiveBack, and needs no receipt; and the bytes are available without eviction.
 func (s *Store) reserveID(e *entry, q *decideArgs) (bytes int64, ok bool) {
 	if e == nil || e.bits&siblingFlag != 0 || *s.specs.at(e.bits) != q.spec {
 		return 0, false
 	}
-	if q.slot.takes != nil || q.spec.Algorithm == limit.SlidingLog {
+	needsReceipt := q.req.Once && s.gapsOf(q.slot) != nil
+	if needsReceipt || q.slot.takes != nil || q.spec.Algorithm == limit.SlidingLog {
 		return 0, false
 	}
 	ids := q.slot.extra(e).reservations()
@@ -48,22 +49,25 @@ func (s *Store) reserveID(e *entry, q *decideArgs) (bytes int64, ok bool) {
 	return bytes, bytes == 0 || s.refuseNewID(ids, q.req) == nil && s.memory.reserve(bytes)
 }
 
-// admitID returns an error if p's bucket has no room for the request's ID, even after deleting expired IDs.
-// For an ID with Once, older ended ones make room. Otherwise it adds the bytes for the ID to p.need, which the caller reserves.
+// admitID makes room for the request's ID in p's bucket, and adds its bytes to p.need, which the caller reserves. The
+// oldest IDs give way. Those of a concurrency limit are its count, so it returns an error instead.
 func (s *Store) admitID(p *part) error {
 	var b limit.Bucket
 	if p.entry != nil {
 		p.slot.load(p.entry, &b)
 	}
 	ids := b.Reservations
-	if ids != nil && p.entry != nil && p.idState == limit.IDUnknown && s.refuseNewID(ids, p.req) != nil {
-		before := ids.Bytes()
-		ids.Trim(*s.specs.at(p.entry.bits), p.now)
-		if p.req.Once && s.refuseNewID(ids, p.req) != nil {
-			ids.HalveEnded(p.now)
-		}
-		s.memory.adjust(ids.Bytes() - before)
-		if err := s.refuseNewID(ids, p.req); err != nil {
+	if ids != nil && p.idState == limit.IDUnknown && s.refuseNewID(ids, p.req) != nil {
+		var err error
+		s.changeIDs(p.slot, p.entry, func(stored *limit.Spec) (keep bool) {
+			ids.Trim(*stored, p.now)
+			if err = s.refuseNewID(ids, p.req); err != nil && stored.Algorithm != limit.Concurrency {
+				ids.MakeRoom(p.req)
+				err = nil
+			}
+			return true
+		})
+		if err != nil {
 			return err
 		}
 	}
@@ -95,15 +99,27 @@ func (s *Store) refuseNewID(ids *limit.Reservations, req limit.Request) error {
 // trimIDs frees the memory of e's expired request IDs. e must have Reservations. The empty table
 // stays for up to idle nanoseconds, because the bucket will probably need it again.
 func (s *Store) trimIDs(sl *slot, e *entry, now, idle int64) {
-	before, b := sl.bytes(e), sl.bucket(e)
-	ids, spec := b.Reservations, *s.specs.at(e.bits)
-	if !ids.Expired(spec, now) || e.idle(now) <= idle && !ids.Expired(spec, now-idle) {
-		ids.Trim(spec, now)
-	} else {
+	ids := sl.extra(e).reservations()
+	s.changeIDs(sl, e, func(spec *limit.Spec) (keep bool) {
+		ids.Trim(*spec, now)
+		mayBeReused := e.idle(now) <= idle && !ids.Expired(*spec, now-idle)
+		return mayBeReused || !ids.Expired(*spec, now)
+	})
+}
+
+// changeIDs calls change, which deletes some of e's request IDs, and returns the bytes that this has freed. Unless change
+// returns true, their table goes too.
+func (s *Store) changeIDs(sl *slot, e *entry, change func(*limit.Spec) (keep bool)) (freed int64) {
+	b, spec := sl.bucket(e), s.specs.at(e.bits)
+	all, ids := stateBytes(&b), idBytes(spec, &b)
+	if !change(spec) {
 		b.Reservations = nil
 		sl.put(e, &b)
 	}
-	s.memory.adjust(sl.bytes(e) - before)
+	freed = all - stateBytes(&b)
+	s.memory.adjust(-freed)
+	s.shedder.count(idBytes(spec, &b) - ids)
+	return freed
 }
 
 // copyIDs returns a copy of the request IDs in r, which is valid until the batch is reset. w is the reader

@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -67,8 +68,9 @@ func TestEndedIDsAreCopiedOnce(t *testing.T) {
 	}
 }
 
-// MaxIDs counts only the IDs in flight, and refuses only new ones.
+// MaxIDs counts only the IDs in flight. A concurrency limit refuses only new ones.
 func TestMaxIDs(t *testing.T) {
+	leases := limit.Spec{Limit: 1000, Burst: 1000, Window: limit.InFlightTTL, Algorithm: limit.Concurrency}
 	s := newStore(t, func(c *Config) { c.MaxIDs = 2 })
 	for i, step := range []struct {
 		id    uint64
@@ -86,15 +88,94 @@ func TestMaxIDs(t *testing.T) {
 		{id: 4, after: limit.InFlightTTL - 1, want: limit.ErrTooManyIDs},
 		{id: 4, after: limit.InFlightTTL},
 	} {
-		_, err := s.Decide([]byte("k"), perYear, limit.Request{Cost: 1, ID: step.id, End: step.end}, start+step.after)
+		_, err := s.Decide([]byte("k"), leases, limit.Request{Cost: 1, ID: step.id, End: step.end}, start+step.after)
 		if !errors.Is(err, step.want) {
 			t.Errorf("step %d: got %v, want %v", i, err, step.want)
 		}
 	}
-	if d := mustDecide(t, s, "k", perYear, take(0), start); d.Remaining != 995 {
-		t.Errorf("%d units remain, want 995", d.Remaining)
-	}
 	checkStore(t, s)
+}
+
+// IDs that never end get no error. Those with the oldest calls give way.
+func TestOldestIDsInFlightGiveWay(t *testing.T) {
+	for name, configure := range map[string]func(*Config){"MaxIDs": func(c *Config) { c.MaxIDs = 100 }, "memory": maxMemory(64 << 10)} {
+		s, spec := newStore(t, configure), limit.Spec{Limit: 1e6, Window: day, Burst: 1e6, Algorithm: limit.FixedWindow}
+		const requests, renewed = 5000, 1
+		for id := range int64(requests) {
+			mustDecide(t, s, "k", spec, limit.Request{Cost: 10, ID: uint64(id + 2)}, start+id)
+			mustDecide(t, s, "k", spec, limit.Request{Cost: 10, ID: renewed}, start+id)
+		}
+		mustDecide(t, s, "k", spec, limit.Request{ID: renewed, End: true}, start+requests)
+		if d := mustDecide(t, s, "k", spec, limit.Request{ID: requests - 50, End: true}, start+requests); d.Remaining != 1e6-10*(requests-1) {
+			t.Errorf("%s: after two requests were canceled: %+v", name, d)
+		}
+		checkStore(t, s)
+	}
+}
+
+// A quota knows a batch of reservations for a day, but keeps few more of a steady stream than a rate does.
+func TestQuotaKnowsIDsForADay(t *testing.T) {
+	s, spec := newStore(t), limit.Spec{Limit: 1e9, Window: 366 * day, Burst: 1e9, Algorithm: limit.FixedWindow}
+	const batch = 5000
+	for id := range uint64(batch) {
+		mustDecide(t, s, "batch", spec, limit.Request{Cost: 4000, ID: id + 1}, start+int64(id))
+	}
+	for range 2 { // the second time, each END is a retry
+		for id := range uint64(batch) {
+			if id%100 == 0 {
+				s.Sweep(start+day-1, Slots)
+			}
+			mustDecide(t, s, "batch", spec, limit.Request{Cost: 1530, ID: id + 1, End: true}, start+day-1)
+		}
+	}
+	if d := mustDecide(t, s, "batch", spec, take(0), start+day); d.Remaining != 1e9-batch*1530 {
+		t.Errorf("after the settlements: %+v", d)
+	}
+	for id := range int64(50_000) {
+		mustDecide(t, s, "stream", spec, limit.Request{Cost: 1, ID: uint64(id + 1), Once: id%2 == 0}, start+id*1e9)
+	}
+	s.Records(Slot([]byte("stream")), start+50_000*1e9, func(_ int64, records []Record) {
+		ids := records[0].Bucket.Reservations
+		if inFlight, ended := len(ids.InFlight()), len(ids.Ended()); inFlight != 1000+299 || ended != 32+4 {
+			t.Errorf("the stream keeps %d IDs in flight, and %d ended ones", inFlight, ended)
+		}
+	})
+}
+
+// The counts fill half of the memory, so the IDs must give way: the oldest first, and a reservation last.
+func TestIDsEvictNoCount(t *testing.T) {
+	const requests = 100_000
+	spec := limit.Spec{Limit: 1e6, Window: day, Burst: 1e6, Algorithm: limit.FixedWindow}
+	for _, keys := range []int{4, 100, 7000} {
+		s := newStore(t, maxMemory(1<<20))
+		mustDecide(t, s, "reserved", spec, limit.Request{Cost: 100, ID: 1}, start+requests*9/10*1e3)
+		for i := range requests {
+			for _, n := range []int{i, max(i-10, 0)} { // the second is a retry
+				mustDecide(t, s, fmt.Sprint("k", n%keys), spec, limit.Request{Cost: 1, ID: uint64(n + 1), Once: true}, start+int64(i)*1e3)
+			}
+		}
+		var used int64
+		for key := range keys {
+			used += 1e6 - mustDecide(t, s, fmt.Sprint("k", key), spec, take(0), start+1e9).Remaining
+		}
+		canceled := mustDecide(t, s, "reserved", spec, limit.Request{ID: 1, End: true}, start+1e9)
+		if evicted := s.counters.evictedNotFull.Load(); evicted > 0 || used != requests || canceled.Remaining != 1e6 {
+			t.Errorf("%d keys: %d were evicted, %d units are used, and the reservation ends with %+v", keys, evicted, used, canceled)
+		}
+		checkStore(t, s)
+	}
+}
+
+// A flood of keys without IDs leaves a reservation its ID.
+func TestFloodOfKeysLeavesIDs(t *testing.T) {
+	s := newStore(t, maxMemory(256<<10))
+	mustDecide(t, s, "reserved", perYear, limit.Request{Cost: 900, ID: 1}, start)
+	for i := range 20_000 {
+		mustDecide(t, s, fmt.Sprint("k", i), perYear, take(1), start)
+	}
+	if d := mustDecide(t, s, "reserved", perYear, limit.Request{Cost: 100, ID: 1, End: true}, start); d.Remaining != 900 {
+		t.Errorf("the settlement got %+v", d)
+	}
 }
 
 // IDs with Once get a decision at any rate and in little memory. They displace no reservation.
@@ -162,13 +243,36 @@ func TestGiveBackOfReservation(t *testing.T) {
 	}
 }
 
+// A charge stays until all calls with its ID are given back, in any order. They leave other requests' charges alone.
+func TestGiveBackOfRepeatedCalls(t *testing.T) {
+	for _, once := range []bool{true, false} {
+		for _, order := range [][]uint64{{0, 1, 2}, {2, 1, 0}, {1, 0, 2}} {
+			s, out := newStore(t), make([]limit.Decision, 1)
+			bucket := ask("a", limit.Spec{Limit: 1000, Window: day, Burst: 1000, Algorithm: limit.FixedWindow})
+			for n, id := range []uint64{7, 7, 7, 8, 8} {
+				if _, err := s.Take(TakeID{1, uint64(n)}, []Ask{bucket}, limit.Request{Cost: 10, ID: id, Once: once}, start, out); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var got []int64
+			for _, n := range append(order, 4, 3) {
+				s.GiveBack(TakeID{1, n}, bucket.Slot, bucket.Key, start)
+				got = append(got, remaining(s, bucket, start))
+			}
+			if !slices.Equal(got, []int64{980, 980, 990, 990, 1000}) {
+				t.Errorf("once %t, order %v: %v units remain", once, order, got)
+			}
+		}
+	}
+}
+
 // The sweep frees the empty ID table of a key that still gets requests without an ID.
 func TestUnusedIDTableIsFreed(t *testing.T) {
 	s := newStore(t)
 	mustDecide(t, s, "k", perYear, take(1), start)
 	plain := s.memory.used.Load()
 	mustDecide(t, s, "k", perYear, limit.Request{Cost: 1, ID: 1, End: true}, start)
-	later := start + limit.EndedTTL + int64(defaultSweepIdle)
+	later := start + limit.QuotaTTL + int64(defaultSweepIdle)
 	mustDecide(t, s, "k", perYear, take(1), later)
 	if s.Sweep(later, Slots); s.memory.used.Load() != plain {
 		t.Errorf("%d bytes are used, want %d", s.memory.used.Load(), plain)

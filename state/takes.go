@@ -2,6 +2,7 @@ package state
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -36,6 +37,11 @@ type takeRecord struct {
 	request uint64 // the client's request ID (limit.Request.ID), or 0 if it sent none
 	once    bool   // limit.Request.Once; such a charge is undone like one without an ID
 	share   uint64 // as in part
+	refills bool   // its units can return before its window ends, unlike those of a fixed window
+
+	// repeats has the further calls with the request ID, which have charged nothing. The client may learn that any
+	// of them was allowed, so the charge stays until all are given back.
+	repeats []TakeID
 
 	earlyUnits earlyUnits // of the bucket, up to this charge
 }
@@ -43,10 +49,26 @@ type takeRecord struct {
 // reserves reports whether the charge has left a request in flight.
 func (t *takeRecord) reserves() bool { return t.request != 0 && !t.once }
 
+// release removes id from the calls that need the charge, and reports whether it was one of them. t.id is zero
+// after the last one.
+func (t *takeRecord) release(id TakeID) bool {
+	if t.id != id {
+		before := len(t.repeats)
+		t.repeats = slices.DeleteFunc(t.repeats, func(repeat TakeID) bool { return repeat == id })
+		return len(t.repeats) < before
+	}
+	if t.id = (TakeID{}); len(t.repeats) > 0 {
+		t.id, t.repeats = t.repeats[0], t.repeats[1:]
+	}
+	return true
+}
+
 // Limits on the age and the number of the charges that a slot keeps for GiveBack.
 const (
 	takeTTL  = 2_000_000_000 // two seconds, in nanoseconds; give-backs arrive sooner
 	maxTakes = 4096
+
+	maxRepeats = 64 // of one charge; after more, it stays
 )
 
 var errNoTakeID = errors.New("state: Take requires a non-zero TakeID")
@@ -73,12 +95,12 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 	takes := sl.takeRecords()
 	for i := len(takes) - 1; i >= 0; i-- { // the charge is usually recent, so search backwards
 		t := &takes[i]
-		if t.id != id || t.hash != at.hash || t.entry != nil && t.entry != e {
-			continue // the charge of another request or bucket
+		ofOtherBucket := t.hash != at.hash || t.entry != nil && t.entry != e
+		if ofOtherBucket || !t.release(id) {
+			continue
 		}
-		t.id = TakeID{}
-		if t.entry == nil {
-			return true // the charged bucket was deleted, so there is nothing to undo
+		if t.entry == nil || t.id != (TakeID{}) {
+			return true // the charged bucket was deleted, or another call still needs the charge
 		}
 		c, undone := s.adjustment(&at, e, now), true
 		c.detours, c.units = s.detoursOf(&at, c.spec.Limit, now), -t.taken.Units() // even if its own window has ended
@@ -91,6 +113,7 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 			undone = t.taken.Units() == 0 || limit.GiveBack(c.spec, &c.bucket, now, &t.taken)
 			if undone && t.once {
 				c.bucket.Reservations.ForgetEnded(t.request)
+				s.keepReceipt(&at, t.request, 0)
 			}
 			return undone
 		}))
@@ -126,10 +149,8 @@ func hasExpired(at int64, spec limit.Spec, now int64) bool {
 // full, it drops the older half.
 func (t *multiDecide) recordTake(p *part) {
 	sl := p.slot
-	if p.idState == limit.IDInFlight {
-		// This call repeats a request ID, and the client may learn that it was allowed. So GiveBack
-		// must no longer undo the charge of the ID's first call.
-		sl.revokeTakes(p.entry, p.req.ID)
+	if p.idState != limit.IDUnknown {
+		t.recordRepeat(p)
 		return
 	}
 	if t.id == (TakeID{}) {
@@ -142,6 +163,7 @@ func (t *multiDecide) recordTake(p *part) {
 	record := takeRecord{
 		taking: t.taking, entry: sl.find(&p.address), hash: p.hash, at: p.now,
 		taken: limit.Took(p.spec, &p.bucket, p.req.Cost), request: p.req.ID, once: p.req.Once, share: p.share,
+		refills: p.spec.Algorithm != limit.FixedWindow,
 	}
 	list, most := sl.takes, maxTakes
 	if t.early {
@@ -159,6 +181,24 @@ func (t *multiDecide) recordTake(p *part) {
 	list.records = append(list.records, record)
 }
 
+// recordRepeat is recordTake for a further call with a request ID. Only its own give-back shows that it was not allowed.
+func (t *multiDecide) recordRepeat(p *part) {
+	takes := p.slot.takeRecords()
+	for i := range takes {
+		switch first := &takes[i]; {
+		case first.entry != p.entry || first.id == TakeID{}:
+		case first.request != p.req.ID:
+			if p.idState == limit.IDInFlight && first.mayRefillEarlier() {
+				first.revoke()
+			}
+		case t.id == TakeID{} || p.req.End || len(first.repeats) == maxRepeats:
+			first.revoke()
+		default:
+			first.repeats = append(first.repeats, t.id)
+		}
+	}
+}
+
 // redirectTakes makes the recorded charges of old refer to its new place, or to nil if old is being
 // deleted. Otherwise GiveBack could undo them on a bucket that reuses old's memory.
 func (sl *slot) redirectTakes(old, moved *entry) {
@@ -170,20 +210,21 @@ func (sl *slot) redirectTakes(old, moved *entry) {
 	}
 }
 
-// revokeTakes stops GiveBack from undoing charges of e, or all of them if request is 0. After a request ID was repeated
-// or canceled, that applies to the request's own charge, and to charges without an ID. Those may now
-// refill earlier than recorded, so undoing them could return too many units. An early charge cannot, because
-// it precedes all IDs of its bucket.
+// revokeTakes stops GiveBack from undoing charges of e: those that a canceled request ID affects, or all if request is 0.
 func (sl *slot) revokeTakes(e *entry, request uint64) {
 	takes := sl.takeRecords()
 	for i := range takes {
-		t := &takes[i]
-		mayRefillEarlier := !t.reserves() && !t.early
-		if t.entry == e && (request == 0 || t.request == request || mayRefillEarlier) {
-			t.id = TakeID{}
+		if t := &takes[i]; t.entry == e && (request == 0 || t.mayRefillEarlier()) {
+			t.revoke()
 		}
 	}
 }
+
+func (t *takeRecord) revoke() { t.id, t.repeats = TakeID{}, nil }
+
+// mayRefillEarlier reports whether a reservation that lowers its cost can let the charge refill earlier than recorded, so
+// that undoing it could return too many units. An early charge cannot, because it precedes all IDs of its bucket.
+func (t *takeRecord) mayRefillEarlier() bool { return t.refills && !t.reserves() && !t.early }
 
 // takeRecords returns the slot's recorded charges, oldest first.
 func (sl *slot) takeRecords() []takeRecord {

@@ -11,8 +11,42 @@ import (
 
 // This file combines an account with units that were counted elsewhere.
 
-// Add charges the account's bucket with the units of c, which a fallback has allowed. Only a fixed window is charged
-// beyond its limit. The units of a quota's ended window go to its previous window.
+// Pay is Add for the units that a fallback has allowed. The requests in flight of c stand for those with ONCE. Each
+// counts only if the bucket does not know its ID, and has ended afterwards. Pay returns those that count.
+func (a *Account) Pay(c *Count) (fresh []limit.IDEntry[limit.Charge]) {
+	t, requests := &a.Own().Tally, c.Bucket.Reservations.InFlight()
+	c.Bucket.Reservations = nil
+	for _, r := range requests {
+		if own := t.Current; own != nil && limit.StateOf(own.Spec, own.Spec, &own.Bucket, a.Now, r.ID) != limit.IDUnknown {
+			c.Deduct(r.Value.Units, a.Now)
+		} else {
+			fresh = append(fresh, r)
+		}
+	}
+	a.Add(c)
+	if len(requests) == 0 {
+		return nil
+	}
+	a.retire(t)
+	own := a.plus(a.copyOf(t, c), 0)
+	for _, r := range fresh {
+		limit.Decide(own.Spec, own.Spec, &own.Bucket, a.Now, limit.Request{ID: r.ID, End: true})
+	}
+	a.put(t, own) // even without a fresh one, so that no give-back undoes a charge that a repeated request relies on
+	return fresh
+}
+
+// Deduct takes units that the account has already out of c, a count from elsewhere, even if its window has ended.
+func (c *Count) Deduct(units, now int64) {
+	if c.Spec.Algorithm == limit.FixedWindow {
+		c.Bucket.B = max(c.Bucket.B-units, 0)
+	} else {
+		limit.Count(c.Spec, &c.Bucket, now, -units)
+	}
+}
+
+// Add charges the account's bucket with the units of c. Only a fixed window is charged beyond its limit.
+// The units of a quota's ended window go to its previous window.
 func (a *Account) Add(c *Count) {
 	b := a.Own()
 	otherSchedule := c.keepsPrevious() && limit.Reschedules(c.Spec, b.Schedule.Spec)

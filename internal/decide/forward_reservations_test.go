@@ -62,15 +62,14 @@ func TestConcurrencyFallback(t *testing.T) {
 func TestTooManyIDsOnAnotherNode(t *testing.T) {
 	pair := memcluster.NewPair(t, policy.OnErrorOpen)
 	key, owner := memcluster.KeyOn(1, "k"), pair.Nodes[1]
-	spec := limit.Spec{Limit: 10, Window: 10e9, Burst: 10}
+	spec := limit.Spec{Limit: 10, Window: 10e9, Burst: 10, Algorithm: limit.Concurrency}
 	for id := range uint64(limit.DefaultBounds().MaxLog) {
 		if _, err := owner.Store.Decide([]byte(key), spec, limit.Request{ID: id + 1}, pair.Now()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for node := range pair.Nodes {
-		pair.Expect(node, "RL.ALLOW "+key+" 10 10s ID a", "(error) ERR too many IDs in flight on this key: add ONCE")
-		pair.Expect(node, "RL.ALLOW "+key+" 10 10s ID b ONCE", "[1 10 9 ")
+		pair.Expect(node, "RL.ALLOW "+key+" 10 10s ALGO concurrency ID a", "(error) ERR too many IDs in flight on this key")
 	}
 }
 

@@ -49,7 +49,6 @@ func TestManyIDsSurviveRestarts(t *testing.T) {
 
 	n.Start(t, "--sync", "always").ExpectReady(t)
 	c := harness.Dial(t, n.Addr, nil)
-	c.Expect(t, allow+" ID another", "-ERR too many IDs")
 	c.Expect(t, allow+" COST 7", "[:1 :1000000 :699993 ")
 	n.Kill(t)
 

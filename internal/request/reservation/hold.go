@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// IDLease is how long a rate limit remembers a request ID after its last call (limit.InFlightTTL).
+	// IDLease is how long a rate limit at least remembers a request ID after its last call (limit.InFlightTTL).
 	IDLease = 10 * time.Minute
 	// renewalsPerLease is how often a reservation is renewed within one lease period. Renewing early
 	// leaves time to retry a failed renewal before the lease expires.
