@@ -32,13 +32,18 @@ func (e *Engine) ChargeFallbacks(ctx context.Context) (paid bool) {
 	now := e.cfg.Clock()
 	e.sweepDenials(now)
 	var all []bucketID
+	ids := 0
 	e.unpaid.visitAll(func(r *row[[]unpaid]) bool {
 		empty := e.waive(r, now, func(u *unpaid) bool { return now >= u.until })
 		if !empty {
 			all = append(all, r.id)
 		}
+		for _, u := range r.value {
+			ids += len(u.once)
+		}
 		return empty
 	})
+	e.unpaidIDs.Store(int64(ids))
 	byOwner := map[string][]bucketID{}
 	for _, id := range all {
 		node := e.cfg.Ownership.Owner(id.slot)
@@ -77,7 +82,7 @@ func (e *Engine) sendCharges(charges []charge) (all bool) {
 	for _, c := range charges {
 		op := &owner.Charge{Bucket: owner.InSlot(c.slot), Section: snapshot.Slot{Slot: c.slot, Written: sent}}
 		if c.units != nil {
-			op.Section.Records = []state.Record{c.units.Record}
+			op.Section.Records = []state.Record{c.units.record(sent)}
 		}
 		requests.add(new(ownerRequest).carry(e, op, continueWith(answered.Done)))
 	}

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/rlserver/rlserver/limit"
@@ -13,6 +14,8 @@ import (
 const (
 	unpaidBytes  = 160      // an unpaid without its log
 	maxUnpaidLog = 64 << 10 // bytes of one sliding log; further units are dropped
+	// maxUnpaidIDs bounds the IDs of all unpaid units, so that they fit into one call. Further requests count without theirs.
+	maxUnpaidIDs = 50_000
 )
 
 // unpaid holds unpaid units of one bucket. A quota that keeps its previous window has one for each window.
@@ -22,6 +25,8 @@ type unpaid struct {
 	allowed uint64 // all units that the fallback has allowed, which can be more
 	end     int64  // the end of the quota's window, or 0 if the bucket keeps no previous window
 	until   int64  // from this time on, nothing is left to add
+
+	once map[uint64]int64 // the units of the requests with ONCE by ID, so that each counts once
 }
 
 // newUnpaid returns n units that were allowed at now. Only a fixed window holds more than its capacity.
@@ -61,12 +66,35 @@ func (u *unpaid) add(other unpaid, now int64) {
 		*u, other = other, *u
 	}
 	at := u.readAt(now)
+	for id, units := range other.once {
+		if _, repeated := u.once[id]; repeated {
+			limit.Count(other.Spec, &other.Bucket, at, -units)
+		}
+	}
+	if u.once == nil {
+		u.once = other.once
+	} else {
+		maps.Copy(u.once, other.once)
+	}
 	room := limit.Room(u.Spec, &u.Bucket, at) // the owner would not charge the rest
 	limit.Add(u.Spec, &u.Bucket, other.Spec, &other.Bucket, at, room)
 	u.allowed += other.allowed
 	if u.end == 0 {
 		u.until = u.fullAt(now)
 	}
+}
+
+// record returns what the owner should add. The requests with ONCE appear as in flight.
+func (u *unpaid) record(now int64) state.Record {
+	var requests []limit.IDEntry[limit.Charge]
+	for _, id := range slices.Sorted(maps.Keys(u.once)) {
+		requests = append(requests, limit.IDEntry[limit.Charge]{ID: id, At: now, Value: limit.Charge{Units: u.once[id]}})
+	}
+	r := u.Record
+	if requests != nil {
+		r.Bucket.Reservations = limit.RestoreReservations(requests, nil, now)
+	}
+	return r
 }
 
 // indexIn returns the index of the units among all to which u is added, or -1. A key has units for each of its buckets.
@@ -95,7 +123,11 @@ func (e *Engine) noteUnpaid(k *check, i int, units, allowedAt int64) {
 	case k.req.ID != 0 && !k.req.Once: // the ID's next call charges the whole cost
 		e.counters.fallbackUnits[UnitsReserved].Add(uint64(units))
 	default:
-		e.addUnpaid(bucket.Slot, bucket.Key, newUnpaid(k.rules[i], bucket, !k.keyed, units, allowedAt), e.cfg.Clock())
+		u := newUnpaid(k.rules[i], bucket, !k.keyed, units, allowedAt)
+		if k.req.Once && e.unpaidIDs.Add(1) <= maxUnpaidIDs {
+			u.once = map[uint64]int64{k.req.ID: units}
+		}
+		e.addUnpaid(bucket.Slot, bucket.Key, u, e.cfg.Clock())
 	}
 }
 

@@ -184,14 +184,14 @@ func makeFields() []Field {
 			Word: "END", Name: "end", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.End },
 			Help: "END marks the last call for an ID, and makes that call's COST final. Repeating that call " +
-				"within 10 seconds returns the same reply. Without END, rlserver forgets an ID 10 minutes after " +
-				"its last use.",
+				"returns the same reply. A quota knows an ID for up to a day after its last use. A shorter limit " +
+				"knows it for 10 minutes, or for 10 seconds after END or ONCE.",
 		},
 		{
 			Word: "ONCE", Name: "once", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.Once },
 			Help: "ONCE keeps a retry from being charged twice. Send ONCE and the same ID with every attempt. " +
-				"For 10 seconds after an allowed request, its retries get the same reply. You need no END.",
+				"The retries of an allowed request get the same reply. You need no END.",
 		},
 		{
 			Word: "PAUSE", Name: "pause", In: InAllow, Value: "duration", Parse: parsePause,

@@ -85,6 +85,7 @@ func anchorAt(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05")
 func (o *office) operations() []eventKind {
 	return []eventKind{
 		{"use", 8, o.use},
+		{"retry", 5, o.retry},
 		{"reserve", 3, o.reserve},
 		{"settle", 3, o.settle},
 		{"refund", 3, o.refund},

@@ -71,6 +71,7 @@ type entry struct {
 	returned    bool     // of a charge: its node reports that all its give-backs have arrived
 	refunded    int      // of a refund: the units that its reply names
 	reservation *entry   // of a settlement
+	once        string   // of a charge: the ID that all its attempts send with ONCE
 	source      *reading // of a restore: what the backup has
 }
 

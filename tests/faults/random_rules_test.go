@@ -89,9 +89,11 @@ func (h *history) judge(a *account) *judge {
 // steps returns all that may have changed the account's figures.
 func (j *judge) steps() (all []step) {
 	for _, e := range j.entries {
-		all = append(all, j.stepsOf(e)...)
-		all = append(all, j.strayRefunds(e)...)
+		if e.once == "" {
+			all = slices.Concat(all, j.stepsOf(e), j.strayRefunds(e))
+		}
 	}
+	all = append(all, j.retriedSteps()...)
 	hasPlan := j.plan.keyDays == 0 && len(j.mistakes) == 0
 	if j.stranger && !hasPlan {
 		all = append(all, step{period: period{j.flooded, never()}, operator: setTo, doubts: []rule{evictedStranger}})

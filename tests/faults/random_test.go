@@ -40,7 +40,7 @@ const (
 // records later. Every tenth schedule, including one of the first three, begins with the crash of both copies
 // of some slots. Their nodes return after the takeover, and the counts must then be exact.
 //
-// The 120 customers use their quotas, settle reservations, and get refunds, grants, resets and billing dates that pass.
+// The 120 customers use their quotas, retry with ONCE, settle reservations, and get refunds, grants, resets and billing dates that pass.
 // Two of their plans have overage, prices give some of the costs, and some busy clients count by API key. An operator
 // makes mistakes and undoes them, lists the usage, and backs up and restores. A bucket with PREFETCH, or in every third
 // schedule FAIR, must count every request that passed unless its owner has failed, and no more than those if nothing
