@@ -190,7 +190,7 @@ func metrics() []metric {
 				"\n`dropped`: they were never charged, because memory was full or this node stopped." +
 				"\n`reserved`: they belong to a reservation, and are charged when the caller settles it." +
 				"\n`unknown`: the owner did not confirm." +
-				"\n`waived`: they are no longer owed, because the bucket has refilled or was reset."}},
+				"\n`waived`: they are no longer owed, because the bucket has refilled or was reset, or because they are retries with ONCE."}},
 			read: byName(func(r *reading) []Count { return r.FallbackUnits }),
 		},
 		{
