@@ -116,7 +116,7 @@ func (u *unpaid) indexIn(all []unpaid) int {
 }
 
 // noteUnpaid records units that the fallback has allowed for k's bucket i at the given time, and that the owner
-// has certainly not charged.
+// has certainly not charged, or would recognize by their ID.
 func (e *Engine) noteUnpaid(k *check, i int, units, allowedAt int64) {
 	switch bucket := &k.buckets[i]; {
 	case units == 0:

@@ -97,7 +97,11 @@ func (r *ownerRequest) correct(granted, now int64) {
 		for i := range final.buckets {
 			allowed := allowedUnits(final.buckets[i].Request(final.req), limit.Decision{Allowed: granted})
 			if final.outcome == outcomeUnknown {
-				counts[UnitsUnknown].Add(uint64(allowed))
+				if final.req.Once && final.e.unpaidIDs.Load() < maxUnpaidIDs { // the owner can tell by the ID
+					final.e.noteUnpaid(&final.check, i, allowed, now)
+				} else {
+					counts[UnitsUnknown].Add(uint64(allowed))
+				}
 				continue
 			}
 			charged := final.chargedUnits(i)

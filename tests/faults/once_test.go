@@ -66,6 +66,26 @@ func TestOnceIsBilledOnceAcrossATakeover(t *testing.T) {
 	}
 }
 
+// The gateway cannot tell whether the owner has got a request, and no retry follows.
+func TestOnceIsBilledAfterATimeout(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		s, gateway := newClusterWithGateway(t, 3)
+		q := s.newQuotas(t, 100, "ONERROR open")
+		harness.WaitPolicy(t, []*harness.Node{gateway}, "quota")
+		q.useAll(gateway, 5)
+		servertest.Network(t).Delay(gateway.IP, s.Nodes[1].IP, time.Minute) // the requests come late
+		servertest.Network(t).Delay(s.Nodes[2].IP, gateway.IP, time.Minute) // the replies do
+		q.useAll(gateway, 9, "ID first ONCE")
+		<-time.After(10 * time.Second)
+		killAll(t, s.Nodes[1])
+		servertest.Network(t).Heal()
+		startTogether(t, s.Nodes[1])
+		s.expectHealed(t)
+		<-time.After(2 * time.Minute)
+		q.expectExact(s.Nodes[0])
+	})
+}
+
 // All attempts of a request reach the quota before the ceiling, which has room for only some of the requests.
 func TestOnceAtTheSameMoment(t *testing.T) {
 	for _, words := range []string{"ONCE", ""} {
