@@ -176,7 +176,8 @@ func (w *dateWatch) vouch() error {
 func (w *dateWatch) pastDate() int64 {
 	s := w.last.Load()
 	unchecked := s.answered < 2 && s.members > 2
-	if !w.n.ready.Load() || unchecked {
+	hasGrown := s.members < len(w.n.raft.Servers()) // since the last comparison
+	if !w.n.ready.Load() || unchecked || hasGrown {
 		return 0
 	}
 	return w.n.cfg.Clock.Now() + int64(min(s.Earliest, w.n.cfg.Clock.SystemOffset()))
