@@ -37,7 +37,7 @@ func TestReservationsChangeOwner(t *testing.T) {
 		if owner := inspectedOwner(leader.Do(t, "RL.INSPECT {"+client+"}many")); owner != victim.Name {
 			t.Fatalf("the owner after the handover is %s, want %s", owner, victim.Name)
 		}
-		harness.Dial(t, gateway.Addr, nil).Expect(t, many+" COST 0 ID r1 END", "[:1 :1000000 :700003 ")
+		harness.Dial(t, gateway.Addr, nil).Expect(t, many+" COST 3 ID r1", "[:1 :1000000 :700000 ") // a retry
 
 		harness.WaitReplicated(t, servertest.Timeout, all...)
 		r = harness.Reserve(t, cluster.ClientOf(t, victim), teamOf(t, leader, "blue"), everyone...)

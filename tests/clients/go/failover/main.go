@@ -6,7 +6,6 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"log"
 	"net"
 	"os"
 	"strings"
@@ -31,7 +30,8 @@ func main() {
 	}[os.Args[4]]
 	allow, err := connect(strings.Split(os.Args[1], ","), os.Args[2], os.Args[3])
 	if err != nil {
-		log.Fatal(err)
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
 	}
 	for keys := bufio.NewScanner(os.Stdin); keys.Scan(); {
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
