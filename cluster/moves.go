@@ -187,21 +187,26 @@ func (n *Node) nextMove(view *raftfsm.View, refused map[string]bool, large map[u
 		}
 		to, _ = view.Member(t.to)
 		number, count := view.NodeNumber(self), min(t.count, mostSlots(view, self))
-		// Take the highest slots, so that the remaining ones stay contiguous.
+		// Take the highest slots, so that the remaining ones stay contiguous. Those with gaps go last, because the
+		// receipts of their requests with ONCE stay behind.
+		var withGaps []raftfsm.SlotVersion
 		for slot := slots - 1; slot >= 0 && len(all) < count; slot-- {
-			if view.Gaps(uint16(slot)).Awaits(to.ID) {
-				continue
-			}
-			weight, ok := large[uint16(slot)]
-			if owner, version := view.OwnerNumber(uint16(slot)); owner == number && (!ok || n.cfg.Weigh(uint16(slot)) < weight*9/10) {
+			owner, version := view.OwnerNumber(uint16(slot))
+			weight, wasLarge := large[uint16(slot)]
+			switch gaps := view.Gaps(uint16(slot)); {
+			case owner != number, gaps.Awaits(to.ID):
+			case wasLarge && n.cfg.Weigh(uint16(slot)) >= weight*9/10:
+			case len(gaps.Versions()) > 0:
+				withGaps = append(withGaps, raftfsm.SlotVersion{Slot: uint16(slot), Version: version})
+			default:
 				all = append(all, raftfsm.SlotVersion{Slot: uint16(slot), Version: version})
 			}
 		}
-		if len(all) == 0 {
+		if all = append(all, withGaps...); len(all) == 0 {
 			continue
 		}
-		all = n.limitBySize(all)
-		slices.Reverse(all)
+		all = n.limitBySize(all[:min(count, len(all))])
+		slices.SortFunc(all, func(a, b raftfsm.SlotVersion) int { return cmp.Compare(a.Slot, b.Slot) })
 		return to, all
 	}
 	return to, nil

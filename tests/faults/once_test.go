@@ -39,8 +39,12 @@ func TestOnceIsBilledOnceAcrossATakeover(t *testing.T) {
 			t.Parallel()
 			servertest.Simulate(t, func(t *testing.T) {
 				s, gateway := newClusterWithGateway(t, 3)
-				q := s.newQuotas(t, 100, "ONERROR open")
+				q := s.newQuotas(t, 300, "ONERROR open")
 				harness.WaitPolicy(t, []*harness.Node{gateway}, "quota")
+				// The takeover then leaves one survivor with more slots, so that some move before the owner returns.
+				s.Nodes[2].Stop(t)
+				startTogether(t, s.Nodes[2])
+				s.expectHealed(t)
 				q.useAll(gateway, 5)
 				settle(t, s.Nodes...)
 				q.useAll(gateway, 9, "ID first ONCE")
