@@ -111,7 +111,9 @@ func (s *site) awaitWholeCluster(t *testing.T) {
 	for _, n := range s.nodes {
 		servertest.Eventually(t, "a whole cluster at "+n.plain, func() bool {
 			status, others = n.ask(t, "RL.CLUSTER.STATUS"), n.ask(t, "SENTINEL", "SENTINELS", "rlserver")
-			return strings.Contains(status, "held for") && strings.Count(others, "\nsentinel\n") == len(s.nodes)-1
+			// Redisson forgets a node without slots, and the table's times are those of a node with its share.
+			balanced := os.Getenv("TEST_RELEASE_CHECK") == "" || strings.Contains(status, "\nslots_to_move\n0\n")
+			return balanced && strings.Contains(status, "held for") && strings.Count(others, "\nsentinel\n") == len(s.nodes)-1
 		})
 	}
 }
