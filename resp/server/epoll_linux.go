@@ -214,8 +214,8 @@ func (s *epollSocket) close() error {
 // add, because a stale event for a reused descriptor must not reach a half-initialized connection.
 func (s *epollSocket) watch(what interest) error {
 	s.epoll.mu.Lock()
+	defer s.epoll.mu.Unlock() // an unwatch between the two calls below would make the second fail
 	s.epoll.conns[s.fd] = s.conn
-	s.epoll.mu.Unlock()
 	event := unix.EpollEvent{Fd: int32(s.fd), Events: unix.EPOLLIN}
 	switch what {
 	case toRead:

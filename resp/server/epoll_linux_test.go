@@ -1,7 +1,10 @@
 package server
 
 import (
+	"errors"
 	"net"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -48,4 +51,31 @@ func TestEpollReportsOnlyWatchedSockets(t *testing.T) {
 	if e.find(late); len(e.ready) != 1 || e.ready[0] != c {
 		t.Errorf("%d connections are reported, want this one", len(e.ready))
 	}
+}
+
+// An event loop may stop polling a busy connection while that begins to wait. The connection must not fail.
+func TestWatchBesideUnwatch(t *testing.T) {
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
+	p, pollErr := newEpoll()
+	if err != nil || pollErr != nil {
+		t.Fatal(err, pollErr)
+	}
+	s := &epollSocket{epoll: p.(*epoll), fd: pair[0]}
+	var running sync.WaitGroup
+	var done atomic.Bool
+	running.Go(func() {
+		for !done.Load() {
+			s.unwatch()
+		}
+	})
+	for i := 0; i < 20_000 && err == nil; i++ {
+		err = s.watch(toWriteOnce)
+	}
+	done.Store(true)
+	running.Wait()
+	if err := errors.Join(err, s.close(), unix.Close(pair[1])); err != nil {
+		t.Error(err)
+	}
+	p.stop()
+	p.wait() // closes the poller
 }
