@@ -28,11 +28,11 @@ http:
         customRequestHeaders: {Authorization: "Basic {{.Basic}}"}
     rlserver-retry:
       retry: {attempts: 10}
-    # Each check under way takes one of the gateway's --max-clients, by default 10,000. Over HTTP/2, one
-    # address could take them all. Behind a load balancer, add its network to ipStrategy as excludedIPs.
+    # Each check under way takes one of the gateway's --max-clients, by default 10,000, and three of Traefik's open
+    # files. Over HTTP/2, one address could take them all. Behind a load balancer, add its network to ipStrategy as excludedIPs.
     leave-room:
       inFlightReq:
-        amount: 6000
+        amount: 4000
         sourceCriterion:
           ipStrategy: {ipv6Subnet: 64}
     # With these headers, a visitor could make the application serve another path than
