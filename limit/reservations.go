@@ -161,8 +161,10 @@ func (r *Reservations) MakeRoom(req Request) {
 	for _, e := range r.inFlight.entries {
 		times = append(times, e.At)
 	}
-	slices.Sort(times)
-	r.inFlight.compact(times[len(times)/4], false)
+	if len(times) > 0 {
+		slices.Sort(times)
+		r.inFlight.compact(times[len(times)/4], false)
+	}
 }
 
 // Copy returns a copy of r with only the unexpired IDs, or nil if there are none. If since is 0, the

@@ -131,3 +131,11 @@ func TestFloodOfEndedRequests(t *testing.T) {
 		t.Errorf("%d bytes, want at most 6 MB", n)
 	}
 }
+
+// Restored IDs may have no room for a request in flight, and none to give way.
+func TestMakeRoomWithoutRequestsInFlight(t *testing.T) {
+	r := limit.RestoreReservations(nil, []limit.IDEntry[limit.Reply]{{ID: 1, At: epoch}}, epoch)
+	if r.MakeRoom(limit.Request{ID: 2}); len(r.Ended()) != 1 {
+		t.Errorf("%d ended IDs are left, want 1", len(r.Ended()))
+	}
+}
