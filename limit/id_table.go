@@ -83,12 +83,14 @@ func (x *idIndex) firstCell(id uint64) int {
 // oldestOfLast returns the earliest of now and the times of the last n entries that are not deleted. It returns 0
 // if there are fewer.
 func (t *idTable[T]) oldestOfLast(n int, now int64) int64 {
+	oldest := now
 	for _, e := range slices.Backward(t.entries) {
 		if e.ID == 0 {
 			continue
 		}
-		if now, n = min(now, e.At), n-1; n == 0 {
-			return now
+		oldest = min(oldest, e.At)
+		if n--; n == 0 {
+			return oldest
 		}
 	}
 	return 0

@@ -127,7 +127,7 @@ func (r *Reservations) Expired(spec Spec, now int64) bool {
 		return true
 	}
 	age := now - r.lastCall
-	return age >= spec.endedTTL() && (age >= spec.IDTTL() || r.Len() == 0 && leasedUnits(spec, r, now) == 0)
+	return age >= spec.endedTTL() && (age >= spec.idTTL() || r.Len() == 0 && leasedUnits(spec, r, now) == 0)
 }
 
 // Trim frees the memory of expired IDs. That takes linear time, so for more than 1,024 entries Trim
@@ -230,7 +230,7 @@ func (r *Reservations) charges(spec *Spec, id uint64, now int64, buf []int) []in
 		return buf
 	}
 	found := r.inFlight.find(id, buf)
-	if len(found) > 0 && now-r.inFlight.entries[found[0]].At >= spec.IDTTL() {
+	if len(found) > 0 && now-r.inFlight.entries[found[0]].At >= spec.idTTL() {
 		return buf
 	}
 	return found
@@ -289,7 +289,7 @@ func appendReplies(dst, src []IDEntry[Reply], n int, cutoff int64) []IDEntry[Rep
 // inFlightCutoff returns the time up to which the last call of an ID in flight lets it be deleted.
 func (r *Reservations) inFlightCutoff(spec *Spec, now int64) int64 {
 	if !spec.IsQuota() {
-		return now - spec.IDTTL()
+		return now - spec.idTTL()
 	}
 	return max(now-QuotaTTL, r.inFlight.oldestOfLast(keptInFlight, now)-InFlightTTL)
 }
@@ -306,8 +306,8 @@ func (r *Reservations) endedCutoff(spec *Spec, now int64) int64 {
 // The window of a concurrency limit is only a lease.
 func (s *Spec) IsQuota() bool { return s.Window >= QuotaTTL && s.Algorithm != Concurrency }
 
-// IDTTL returns how long an ID stays in flight after its last call.
-func (s *Spec) IDTTL() int64 {
+// idTTL returns how long an ID stays in flight after its last call.
+func (s *Spec) idTTL() int64 {
 	switch {
 	case s.Algorithm == Concurrency:
 		return s.Window

@@ -272,6 +272,6 @@ func (r *Reservations) recordAnonymous(now, n int64) {
 func (r *Reservations) recordRefund(spec *Spec, now, n int64) {
 	if r != nil {
 		r.lastCharge = max(r.lastCharge, now)
-		r.inFlight.removeAnonymous(n, now-spec.IDTTL())
+		r.inFlight.removeAnonymous(n, now-spec.idTTL())
 	}
 }

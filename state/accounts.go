@@ -175,7 +175,7 @@ func (s *Store) write(at *address, count *account.Count) {
 		}
 	} else {
 		if count.Arrived {
-			sl.revokeTakes(e, 0)
+			sl.revokeTakes(e, anyTake)
 		}
 		grown = stateBytes(&c.bucket) - stateBytes(new(sl.bucket(e)))
 		s.shedder.count(idBytes(&c.spec, &c.bucket) - s.idBytesOf(sl, e))

@@ -126,7 +126,7 @@ func (s *Store) convert(sl *slot, e *entry, next specKey) (grown int64) {
 	if stored := s.specs.at(e.bits); *stored != next.spec {
 		s.counters.conversions.Add(1)
 		if !limit.SameWindows(*stored, next.spec) || stored.Algorithm <= limit.LeakyBucket {
-			sl.revokeTakes(e, 0) // the new spec may refill their units
+			sl.revokeTakes(e, anyTake) // the new spec may refill their units
 		}
 	}
 	return s.setSpec(e, next)

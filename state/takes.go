@@ -107,7 +107,7 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 		s.memory.adjust(s.apply(&c, e, func() bool {
 			if t.reserves() {
 				limit.Cancel(c.spec, &c.bucket, now, t.request)
-				sl.revokeTakes(e, t.request)
+				sl.revokeTakes(e, (*takeRecord).mayRefillEarlier)
 				return true
 			}
 			undone = t.taken.Units() == 0 || limit.GiveBack(c.spec, &c.bucket, now, &t.taken)
@@ -210,15 +210,17 @@ func (sl *slot) redirectTakes(old, moved *entry) {
 	}
 }
 
-// revokeTakes stops GiveBack from undoing charges of e: those that a canceled request ID affects, or all if request is 0.
-func (sl *slot) revokeTakes(e *entry, request uint64) {
+// revokeTakes stops GiveBack from undoing the charges of e for which selects returns true.
+func (sl *slot) revokeTakes(e *entry, selects func(*takeRecord) bool) {
 	takes := sl.takeRecords()
 	for i := range takes {
-		if t := &takes[i]; t.entry == e && (request == 0 || t.mayRefillEarlier()) {
+		if t := &takes[i]; t.entry == e && selects(t) {
 			t.revoke()
 		}
 	}
 }
+
+func anyTake(*takeRecord) bool { return true }
 
 func (t *takeRecord) revoke() { t.id, t.repeats = TakeID{}, nil }
 
