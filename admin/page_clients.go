@@ -214,7 +214,7 @@ func (s *Server) listBuckets(ctx context.Context, v *clientsView, q ops.UsageQue
 		return cmp.Or(cmp.Compare(display.Share(b.Listed()), display.Share(a.Listed())), cmp.Compare(a.Bucket, b.Bucket))
 	})
 	for _, u := range all[:min(len(all), bucketsShown)] {
-		link := topSubject(activity.Top{Policy: u.Policy, Bucket: u.Bucket, Client: u.Client}).URL("/")
+		link := topSubject(activity.Top{Policy: cmp.Or(u.Policy, q.Name), Bucket: u.Bucket, Client: u.Client}).URL("/")
 		v.Rows = append(v.Rows, clientRow{Name: display.Readable(u.Bucket), Link: link, Usage: &u})
 	}
 	v.More = int64(len(all) - len(v.Rows))

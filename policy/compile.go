@@ -99,6 +99,7 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 		}
 	}
 	r.compileKeys()
+	r.compileRef()
 	r.kind = r.kindOfLimit()
 	r.typos = slices.Concat(r.findTypos(), r.findHints(), r.fairWarnings())
 	return r, nil

@@ -6,7 +6,24 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// A charge tells a bucket's owner only a spec. This file finds the policy behind it, and what has become of that since.
+// A quota's charge names its policy. This file makes a plan of that, and finds what has become of the plan since.
+
+// Ref names the policy for which a quota with fixed windows is charged. It is immutable.
+type Ref struct {
+	Name    []byte
+	Version uint64
+	Limit   int64 // the policy's own; what the charge's limit has beyond it is granted
+}
+
+// Ref returns what names r in a charge, or nil if its windows are not billed.
+func (r *Rule) Ref() *Ref { return r.ref }
+
+// compileRef must follow each change of the rule's Version.
+func (r *Rule) compileRef() {
+	if KeepsPrevious(r.Spec) {
+		r.ref = &Ref{Name: []byte(r.Name), Version: r.Version, Limit: r.Limit}
+	}
+}
 
 // Plan is what a quota's policy and a grant give one client in one window. All numbers are units.
 type Plan struct {
@@ -15,6 +32,9 @@ type Plan struct {
 	Granted int64
 	Overage int64 // limit.MaxUnits if it is unlimited
 	Sent    bool  // it takes values that the client's requests send, and that its record lacks
+
+	// Awaits is the version of the policy while this node has yet to learn of it, and otherwise 0. It is not stored.
+	Awaits uint64
 }
 
 // PlanOf returns the plan that has spec, a fixed window whose limit includes the granted units.
@@ -44,44 +64,36 @@ func (v *View) planBy(r *Rule, about *Request, end int64) Plan {
 	return p
 }
 
-// planGiving is planBy, if that gives spec. A grant explains spec even if another schedule has ended it since.
-func (v *View) planGiving(r *Rule, about *Request, spec *limit.Spec, end int64) (_ Plan, ok bool) {
-	p := v.planBy(r, about, end)
-	if g, granted := v.records.grant(r, about.Client); granted && g.From < end && !p.Gives(spec) {
-		p.Granted = g.Units
+// ChargedPlan returns the plan under which the policy by has charged a bucket with spec, in the window that ends at end.
+// If by is nil, it is PlanOfSpec.
+func (v *View) ChargedPlan(bucket []byte, by *Ref, spec limit.Spec, end, now int64) Plan {
+	if by == nil {
+		return v.PlanOfSpec(bucket, spec, end, now)
 	}
-	return p, p.Gives(spec)
+	p := PlanOf(spec, max(spec.Limit-by.Limit, 0))
+	p.Name = string(by.Name)
+	if by.Version > v.newest {
+		p.Awaits = by.Version
+	}
+	about := Request{Client: v.clientOf(bucket)}
+	record := v.records.named(about.Client)
+	if record != nil {
+		record.applyTo(&about)
+	}
+	if r := v.Get(p.Name); r != nil {
+		p.Sent = r.lacksValue(&about)
+	} else {
+		p.Sent = record == nil
+	}
+	return p
 }
 
-// ChargedPlan returns the plan under which a bucket was charged with spec, in the window that ends at end. It has no name
-// unless the client's record selects a policy that explains spec, or exactly one other policy does.
-func (v *View) ChargedPlan(bucket []byte, spec limit.Spec, end, now int64) Plan {
-	if v.RuleOf(bucket) == nil {
-		return PlanOf(spec, 0)
-	}
-	plans := v.plansOfKey(bucket)
-	about, _ := v.RequestOf(bucket, min(now, end-1))
-	for _, r := range plans.Selected(&about, bucket) {
-		if p, ok := v.planGiving(r, &about, &spec, end); ok {
-			return p
-		}
-	}
-	found, possible := PlanOf(spec, 0), 0
-	for _, r := range plans.General {
-		switch p, ok := v.planGiving(r, &about, &spec, end); {
-		case !ok:
-		case v.UnmetCondition(r, string(about.Client)) == "":
-			found = p
-			found.Sent = true
-			possible++
-		case possible == 0: // the client may have had this plan before
-			found = p
-		}
-	}
-	if possible != 1 {
-		return PlanOf(spec, found.Granted)
-	}
-	return found
+// lacksValue reports whether r has a condition on the client, the tier or an attribute that q does not have.
+func (r *Rule) lacksValue(q *Request) bool {
+	return slices.ContainsFunc(r.lists, func(l conditionList) bool {
+		value, _ := q.attr(l[0].field)
+		return len(value) == 0 && l[0].field != attrEndpoint
+	})
 }
 
 // CurrentPlan returns the plan that a bucket has in v, in the window that ends at end. last is the one that it had before,
@@ -98,13 +110,14 @@ func (v *View) CurrentPlan(bucket []byte, last Plan, end, now int64) Plan {
 	if former != nil {
 		about.resemble(former, last.Sent)
 	}
+	isKnown := last.Name != "" && last.Awaits <= v.newest // so a missing policy was deleted
 	var rule *Rule
 	switch selected := plans.Selected(&about, bucket); {
 	case slices.Contains(selected, former):
 		rule = former
-	case former != nil && last.Sent && len(former.Attrs) > 0 && v.UnmetCondition(former, string(about.Client)) == "":
-		rule = former // the requests may go on sending its attributes
-	case len(selected) > 0 && (hasRecord || last.Name != ""):
+	case former != nil && last.Sent && former.lacksValue(&about) && v.UnmetCondition(former, string(about.Client)) == "":
+		rule = former // the requests may go on sending its values
+	case len(selected) > 0 && (hasRecord || isKnown):
 		rule = selected[0]
 	case former != nil:
 		rule = former

@@ -232,6 +232,7 @@ type Rule struct {
 	keyPrefix string          // common prefix of the keys of this rule's buckets
 	kind      string          // see kindOfLimit
 	sameSince uint64          // version since which only limits and failure settings changed; 0 means Version
+	ref       *Ref            // the result of Ref
 
 	sharePrefix []byte // keyPrefix for the results of Share
 	namesBucket bool   // it was written with BUCKET, if only with its own name; see View.AssignBuckets
@@ -259,5 +260,6 @@ func scopeName(scope string) string {
 func (r *Rule) WithVersion(version uint64) *Rule {
 	set := *r
 	set.Version = version
+	set.compileRef()
 	return &set
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/limit"
 )
@@ -43,6 +44,10 @@ type Reader struct {
 	slot    Slot
 	specs   []limit.Spec
 	partial partialBucket
+
+	// The last terms that were decoded, and the key that had them.
+	lastTerms    *account.Terms
+	lastTermsKey []byte
 }
 
 // decoder reads values from a section's payload.

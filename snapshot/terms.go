@@ -40,11 +40,21 @@ func (r *Reader) readTerms(d *decoder, key []byte, now int64) {
 	if len(r.slot.Records) == 0 {
 		return
 	}
-	last, k := &r.slot.Records[len(r.slot.Records)-1], wire.NewReader(key[len(termsPrefix):])
-	if last.Terms = new(account.ReadTerms(&k)); last.Terms.Start != 0 {
+	last := &r.slot.Records[len(r.slot.Records)-1]
+	d.Require(last.Spec.Algorithm == limit.FixedWindow)
+	if bytes.Equal(key, r.lastTermsKey) { // most quotas have one of a few plans
+		last.Terms = r.lastTerms
+		return
+	}
+	k := wire.NewReader(key[len(termsPrefix):])
+	last.Terms = new(account.ReadTerms(&k))
+	if last.Terms.Start != 0 {
 		if start, used := k.AtMost(maxInstant), k.AtMost(limit.MaxUnits); start <= now { // a later one is from a wrong clock
 			last.Bucket.A, last.Bucket.B = start, used
 		}
 	}
-	d.Require(k.End() == nil && last.Spec.Algorithm == limit.FixedWindow)
+	d.Require(k.End() == nil)
+	if d.Err() == nil && last.Terms.Start == 0 {
+		r.lastTermsKey, r.lastTerms = append(r.lastTermsKey[:0], key...), last.Terms
+	}
 }

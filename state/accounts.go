@@ -168,9 +168,9 @@ func (s *Store) restart(at *address) {
 func (s *Store) write(at *address, count *account.Count) {
 	sl, e := at.slot, at.slot.find(at)
 	c := change{address: *at, now: count.Written, spec: count.Spec, strict: count.Strict, bucket: count.Bucket}
-	var grown int64
+	spec, grown := specKey{c.spec, internTerms(&count.Terms)}, int64(0)
 	if e == nil {
-		if e, grown = s.insertEntry(&c, s.collect); e == nil {
+		if e, grown = s.insertEntry(&c, spec, s.collect); e == nil {
 			return
 		}
 	} else {
@@ -183,7 +183,7 @@ func (s *Store) write(at *address, count *account.Count) {
 		e.setStrict(c.strict)
 		s.markDirty(sl, e, s.collect)
 	}
-	s.memory.adjust(grown + s.convert(sl, e, specKey{c.spec, internTerms(&count.Terms)}))
+	s.memory.adjust(grown + s.convert(sl, e, spec))
 	s.noteInFlight(at, &c.bucket)
 	if e.bits &^= installedFlag; count.Arrived {
 		e.bits |= installedFlag

@@ -18,6 +18,7 @@ type change struct {
 	strict bool
 	bucket limit.Bucket // apply loads it, and calls modify on it
 
+	by        *policy.Ref   // Ask.Policy
 	inherited *limit.Bucket // what a key's new bucket begins with, or nil
 
 	adjusts bool  // it is no decision, so the time of the last charge stays
@@ -47,7 +48,7 @@ func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 	}
 	if e == nil {
 		if c.bucket = c.initialBucket(); modify() {
-			e, grown = s.insertEntry(c, s.collect)
+			e, grown = s.insertEntry(c, s.specAfter(c, nil), s.collect)
 		}
 		if e != nil && s.gapsOf(sl) != nil {
 			s.keepBase(sl, e, &limit.Bucket{}, c.now)
@@ -74,8 +75,8 @@ func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 	}
 	if ended != nil {
 		s.edit(&c.address, c.now, func(a *loaded) { a.Close(a.tally(&c.address), ended) })
-		grown = s.convert(sl, e, specKey{spec: c.spec})
-	} else if *stored != c.spec || e.bits&termsFlag != 0 && !s.keepsTerms(c, e) {
+		grown = s.convert(sl, e, s.specAfter(c, nil))
+	} else if *stored != c.spec || !s.keepsTerms(c, e) {
 		grown = s.convert(sl, e, s.specAfter(c, e))
 	}
 	if c.adjusts {
@@ -132,17 +133,17 @@ func (s *Store) convert(sl *slot, e *entry, next specKey) (grown int64) {
 	return s.setSpec(e, next)
 }
 
-// insertEntry creates the entry for c's bucket, and marks it as changed for the given collectors (journal,
-// replica). It returns nil if the spec table is full. The caller must add bytes to the memory account.
+// insertEntry creates the entry for c's bucket with a spec, and marks it as changed for the given collectors
+// (journal, replica). It returns nil if the spec table is full. The caller must add bytes to the memory account.
 // It must follow a call of find with c's address.
-func (s *Store) insertEntry(c *change, collectors Collector) (e *entry, bytes int64) {
-	id, bytes, ok := s.specs.acquire(specKey{spec: c.spec})
+func (s *Store) insertEntry(c *change, spec specKey, collectors Collector) (e *entry, bytes int64) {
+	id, bytes, ok := s.specs.acquire(spec)
 	if !ok {
 		return nil, 0
 	}
 	sl := c.slot
 	e = sl.insert(&c.address)
-	e.bits = id | uint32(c.kind)<<kindShift
+	e.bits = id | uint32(c.kind)<<kindShift | spec.flag()
 	e.setStrict(c.strict)
 	sl.putCharged(e, &c.bucket, c.now, c.fullIn)
 	s.markDirty(sl, e, collectors)

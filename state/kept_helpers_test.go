@@ -138,7 +138,7 @@ func (o *owner) askBy(view *policy.View) Ask {
 	about := &policy.Request{Client: []byte("c"), Now: o.now}
 	view.Identify(about)
 	rule := view.Resolve(about, nil)[0].Rule
-	ask := Ask{Key: rule.Bucket(nil, about), Spec: rule.Spec, Strict: rule.Strict(), Foreign: view != o.view}
+	ask := Ask{Key: rule.Bucket(nil, about), Spec: rule.Spec, Policy: rule.Ref(), Strict: rule.Strict(), Foreign: view != o.view}
 	view.Personalize(&ask, rule, about)
 	return ask
 }

@@ -134,22 +134,28 @@ func (s *Store) followPlansIn(sl *slot, served bool, wanted func(bucket []byte) 
 	}
 }
 
-// keepsTerms reports whether e, which has terms and c's spec, has the same terms after c.
+// keepsTerms reports whether e, which has c's spec, has the same terms after c.
 func (s *Store) keepsTerms(c *change, e *entry) bool {
-	return c.bucket.A == e.a && s.specs.record(e.bits).terms.Value().Fit(&c.spec, c.bucket.B)
+	if e.bits&termsFlag == 0 {
+		return c.by == nil
+	}
+	return c.bucket.A == e.a && s.specs.record(e.bits).plainTerms.Fit(c.by, &c.spec, c.bucket.B)
 }
 
-// specAfter returns the spec and the terms of e's bucket after c, unless that has closed its window.
+// specAfter returns the spec and the terms of a bucket after c. e is its entry, or nil if it is new or c has closed its window.
 func (s *Store) specAfter(c *change, e *entry) specKey {
 	var terms account.Terms
-	switch sameWindow := c.bucket.A == e.a; {
-	case c.kind.ofKey() || !policy.KeepsPrevious(c.spec) || c.adjusts && !sameWindow:
-		return specKey{spec: c.spec}
-	case c.adjusts:
+	switch {
+	case c.kind.ofKey() || !policy.KeepsPrevious(c.spec):
+	case !c.adjusts:
+		var old *account.Count
+		if e != nil {
+			old = new(s.countOf(c.slot, e, c.now))
+		}
+		f := s.facts(c.slot, c.kind, c.key, c.now)
+		terms = f.Charged(c.key, c.by, old, &account.Count{Role: c.kind.role(c.key), Spec: c.spec, Bucket: c.bucket})
+	case e != nil && c.bucket.A == e.a:
 		terms = s.specs.terms(e.bits).Within(c.bucket.B)
-	default:
-		f, old := s.facts(c.slot, c.kind, c.key, c.now), s.countOf(c.slot, e, c.now)
-		terms = f.Charged(c.key, &old, &account.Count{Role: old.Role, Spec: c.spec, Bucket: c.bucket})
 	}
 	return specKey{c.spec, internTerms(&terms)}
 }

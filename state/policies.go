@@ -46,6 +46,7 @@ func (s *Store) setPolicyArgs(q *decideArgs, ask *Ask, holder *Held, req *limit.
 	key := s.storedKey(ask.Slot, ask.Key, now)
 	q.address = address{slot: &s.slots[ask.Slot%Slots], hash: ^s.hash(key), key: key, kind: bucketKind}
 	q.spec, q.strict, q.foreign = ask.Spec, ask.Strict, ask.Foreign
+	q.by = ask.Policy
 	q.req, q.now, q.holder = *req, now, holder
 	if ask.HasCost {
 		q.req.Cost = ask.Cost

@@ -16,7 +16,7 @@ type Record struct {
 	Spec   limit.Spec
 	Bucket limit.Bucket   // may omit ended request IDs that earlier records had; Install merges them
 	Bases  []Base         // by ascending version; only while the slot has gaps
-	Terms  *account.Terms // of a quota's bill; nil if Spec says it all
+	Terms  *account.Terms // of a quota's bill, and immutable; nil if no policy is known
 
 	// Gone means that the key was deleted. Spec and Bucket are unset.
 	Gone bool
@@ -201,9 +201,7 @@ func (b *batch) add(s *Store, sl *slot, e *entry, now int64, w Collector) {
 	r.Strict = e.strict()
 	r.Spec = *s.specs.at(e.bits)
 	r.Bases = convertBases[Base](s.basesOf(sl, e))
-	if e.bits&termsFlag != 0 {
-		r.Terms = new(s.specs.terms(e.bits))
-	}
+	r.Terms = s.specs.record(e.bits).plainTerms
 	sl.load(e, &r.Bucket)
 	if log := r.Bucket.Log; log != nil {
 		r.Bucket.Log = log.After(now - r.Spec.Window)
@@ -303,11 +301,12 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 	q.bucket, q.fullIn = r.Bucket, limit.FullIn(r.Spec, &r.Bucket, now)
 	remained, grown := r.Spec.Capacity(), int64(0)
 	e := sl.find(&q.address)
+	spec := s.specOf(r, e)
 	if e == nil {
 		if len(sl.deleted) > 0 { // the source may yet read a deletion of this key, so the record must follow that
 			collectors = s.collect
 		}
-		e, grown = s.insertEntry(&q.change, collectors)
+		e, grown = s.insertEntry(&q.change, spec, collectors)
 	} else {
 		if account.MayFollow(&r.Spec, &r.Bucket, e.a) && (at.kind == bucketKind || at.kind == keptKind) {
 			s.reportEmptied(sl, e, collectors)
@@ -320,7 +319,7 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 	if s.memory.adjust(grown - reserved); e == nil {
 		return 0, false
 	}
-	s.memory.adjust(s.setSpec(e, specKey{r.Spec, internTerms(r.Terms)}))
+	s.memory.adjust(s.setSpec(e, spec))
 	e.bits |= installedFlag
 	s.noteInFlight(&at, &r.Bucket)
 	if !sl.replica && r.Policy && policy.KeepsPrevious(r.Spec) {
@@ -331,6 +330,14 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 		s.ensureGaps(sl) // so that SetGaps looks for it
 	}
 	return max(remained-limit.Remaining(r.Spec, &r.Bucket, now), 0), true
+}
+
+// specOf returns the spec and the terms of r, which replaces e if that is not nil. Most records have the terms of their entry.
+func (s *Store) specOf(r *Record, e *entry) specKey {
+	if e != nil && r.Terms != nil && s.specs.terms(e.bits) == *r.Terms {
+		return specKey{r.Spec, s.specs.record(e.bits).terms}
+	}
+	return specKey{r.Spec, internTerms(r.Terms)}
 }
 
 // overwrite gives e the bucket of c, and keeps the ended request IDs that this lacks. The caller must add grown to

@@ -68,7 +68,8 @@ func (k *specKey) bytes() int64 {
 
 type specRecord struct {
 	specKey
-	refs atomic.Int64
+	plainTerms *account.Terms // the value of the handle, which can then be read without a copy, or nil
+	refs       atomic.Int64
 }
 
 func newSpecTable() *specTable { return &specTable{ids: map[specKey]uint32{}} }
@@ -82,7 +83,7 @@ func (t *specTable) terms(id uint32) account.Terms {
 	if id&termsFlag == 0 {
 		return account.Terms{}
 	}
-	return t.record(id).terms.Value()
+	return *t.record(id).plainTerms
 }
 
 func (t *specTable) record(id uint32) *specRecord {
@@ -142,7 +143,11 @@ func (t *specTable) recordFor(spec specKey) *specRecord {
 			return r
 		}
 	}
-	return &specRecord{specKey: spec}
+	r := &specRecord{specKey: spec}
+	if spec.flag() != 0 {
+		r.plainTerms = new(spec.terms.Value())
+	}
+	return r
 }
 
 // release drops a reference to a spec, and returns the bytes that are freed if it was the last.

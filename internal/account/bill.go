@@ -14,7 +14,7 @@ import (
 // Plans answers which plan a window has in one set of policies. Package policy describes the methods.
 type Plans interface {
 	Schedule(key []byte) (spec limit.Spec, since int64, ok bool)
-	ChargedPlan(key []byte, spec limit.Spec, end, now int64) policy.Plan
+	ChargedPlan(key []byte, by *policy.Ref, spec limit.Spec, end, now int64) policy.Plan
 	CurrentPlan(key []byte, last policy.Plan, end, now int64) policy.Plan
 	UndonePlan(earlier Plans, key []byte, last, next policy.Plan, end int64) bool
 	ChangedPlansBefore(earlier Plans, end int64) bool
@@ -78,7 +78,8 @@ func (f *Facts) followed() Plans {
 	return f.Followed[len(f.Followed)-1].Plans
 }
 
-// termsOf returns the terms of c, a window of the bucket with a key. If it has none, they are those of its last charge.
+// termsOf returns the terms of c, a window of the bucket with a key. If no charge has named its policy, they are
+// what its spec tells.
 func (f *Facts) termsOf(key []byte, c *Count) Terms {
 	t := c.Terms
 	if t.known() {
@@ -89,7 +90,7 @@ func (f *Facts) termsOf(key []byte, c *Count) Terms {
 		candidates = append(candidates, f.Followed[0].Plans)
 	}
 	for _, plans := range slices.Compact(candidates) {
-		t.Plan = plans.ChargedPlan(key, c.Spec, c.windowEnd(), f.Now)
+		t.Plan = plans.ChargedPlan(key, nil, c.Spec, c.windowEnd(), f.Now)
 		if t.Plan.Name != "" {
 			break
 		}
@@ -162,27 +163,22 @@ func (f *Facts) currentTerms(key []byte, c *Count) Terms {
 	return f.changePlan(key, t, f.planIn(f.Plans, key, c, t.Plan), c.used(f.Now))
 }
 
-// Charged returns the terms of a bucket after a decision has made next of old, in one window. The owner's policies decide the
-// plan wherever they can, because the sender's may lag.
-func (f *Facts) Charged(key []byte, old, next *Count) Terms {
-	if !old.isBilled() || !old.inUse(f.Now) {
+// Charged returns the terms of a bucket after a decision of the policy by has made next of old, which is nil if next is
+// a new window. Within a window, the owner's policies decide the plan wherever they can, because the sender's may lag.
+func (f *Facts) Charged(key []byte, by *policy.Ref, old, next *Count) Terms {
+	if !next.isBilled() {
 		return Terms{}
 	}
-	t := f.termsOf(key, old)
-	charged := f.Plans.ChargedPlan(key, next.Spec, next.windowEnd(), f.Now)
-	if charged.Name == "" && t.Plan.Name != "" && !t.Plan.Sent {
-		charged = t.Plan
+	t := Terms{Plan: f.Plans.ChargedPlan(key, by, next.Spec, next.windowEnd(), f.Now)}
+	if old.isBilled() && old.inUse(f.Now) {
+		t = f.changePlan(key, f.termsOf(key, old), f.planIn(f.Plans, key, next, t.Plan), old.Bucket.B).Within(next.Bucket.B)
+		t.Start = old.startAfterMoveTo(next.Spec)
 	}
-	t = f.changePlan(key, t, f.planIn(f.Plans, key, next, charged), old.Bucket.B).Within(next.Bucket.B)
-	t.Start = old.startAfterMoveTo(next.Spec)
-	if t == (Terms{Plan: t.Plan}) && t.Plan.Granted == 0 && t.Plan.Gives(&next.Spec) {
-		return Terms{} // the spec says it all
-	}
-	return t
+	return t.orNone(&next.Spec)
 }
 
-// FollowPlan stores the plan of the node's policies in the account's current windows. An ended one gets the name of its
-// plan, before the policies no longer tell that.
+// FollowPlan stores the plan of the node's policies in the account's current windows. An ended one without
+// terms gets them, before the policies no longer tell its plan.
 func (a *Account) FollowPlan() {
 	a.followPlan()
 	if invariant.Checked {
@@ -194,13 +190,13 @@ func (a *Account) followPlan() {
 	b := a.Own()
 	for _, t := range a.withKept(b) {
 		if ended := t.Current.ended(&t.Schedule, a.Now); ended != nil {
-			t.Current = a.billedBy(t.Current, a.endedTerms(ended))
+			t.Current = t.Current.billedBy(a.endedTerms(ended))
 		} else if t.Current.isBilled() && t.Current.inUse(a.Now) {
-			t.Current = a.billedBy(t.Current, a.currentTerms(b.Key, t.Current))
+			t.Current = t.Current.billedBy(a.currentTerms(b.Key, t.Current))
 		}
 		for _, closed := range []**Count{&t.Closed, &t.Earlier} {
 			if (*closed).inUse(a.Now) {
-				*closed = a.billedBy(*closed, a.endedTerms(*closed))
+				*closed = (*closed).billedBy(a.endedTerms(*closed))
 			}
 		}
 	}
@@ -235,18 +231,13 @@ func (f *Facts) plansAt(end int64) Plans {
 	return f.followed()
 }
 
-// billedBy returns c with the terms t, or c itself if it has them or the node's policies imply them.
-func (a *Account) billedBy(c *Count, t Terms) *Count {
-	implied := !c.Terms.known() && t == Terms{Plan: a.Plans.ChargedPlan(a.Own().Key, c.Spec, c.windowEnd(), a.Now)}
-	if t == c.Terms || implied {
+// billedBy returns c with the terms t, or c itself if it has them.
+func (c *Count) billedBy(t Terms) *Count {
+	if t == c.Terms || t.orNone(&c.Spec) == c.Terms {
 		return c
 	}
 	next := *c
 	next.Terms = t
-	if t.Plan.Overage > 0 && t.Former == (Former{}) { // releases before 0.6.0 bill by the spec
-		next.Spec.Limit = t.Plan.Total()
-		next.Spec = next.Spec.WithOverage(t.Plan.Overage)
-	}
 	return &next
 }
 
@@ -268,8 +259,6 @@ func (f *Facts) withUnitsOf(key []byte, own, other *Count, modify func(own, othe
 	t := f.termsOf(key, &old)
 	if own.Role != Closed {
 		t = f.changePlan(key, t, f.planIn(f.Plans, key, own, t.Plan), had)
-	} else if mayHideGrant(other.Terms.Plan, t.Plan) && t.Plan.Granted == 0 {
-		t.Plan.Granted = other.Terms.Plan.Limit - t.Plan.Limit
 	}
 	if former := other.Terms.WithPlan(t.Plan, theirs).Former; former != (Former{}) {
 		if t.Former == (Former{}) && f.Gaps.Latest() == 0 {

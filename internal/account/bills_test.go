@@ -174,8 +174,9 @@ func TestBills(t *testing.T) {
 		}, "pro: 1200 of 1150, 50 over, overage 500"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, reads := range []bool{false, true} {
-				o := newOwner(t, threePlans)
+			for variant := range 4 {
+				o, reads := newOwner(t, threePlans), variant%2 == 1
+				o.namesNoPolicy = variant >= 2
 				o.charge(1200)
 				test.story(o)
 				var shown account.Terms
@@ -194,6 +195,77 @@ func TestBills(t *testing.T) {
 				if next := o.bill().Current; next.Former != (account.Former{}) {
 					t.Errorf("the next window has %+v", next)
 				}
+			}
+		})
+	}
+}
+
+// The client has no record, and its plan has the same limits as another one.
+func TestBillFollowsThePolicyOfTheCharge(t *testing.T) {
+	const (
+		team   = "team TIER team WINDOW 1mo ANCHOR " + billingDate + " BUCKET m OVERAGE 500;"
+		anyone = "anyone WINDOW 1mo ANCHOR " + billingDate + " BUCKET m LIMIT 100;"
+		pro    = "pro TIER pro WINDOW 1mo ANCHOR " + billingDate + " BUCKET m OVERAGE 500"
+		plans  = anyone + team + pro
+	)
+	for name, use := range map[string]func(o *owner){
+		"one request": func(o *owner) { o.charge(1200) },
+		"after the other plan": func(o *owner) {
+			o.sendsTier = "team"
+			o.charge(600)
+			o.sendsTier = "pro"
+			o.charge(600)
+		},
+		"after the last window": func(o *owner) {
+			o.now -= 31 * day
+			o.charge(1)
+			o.now += 31 * day
+			o.charge(1200)
+		},
+		"a fallback": func(o *owner) { o.must(o.Add(home, o.unpaid(1200), o.now)) },
+		"a handover": func(o *owner) {
+			o.charge(1200)
+			o.load(o.copy())
+		},
+		"a returning copy": func(o *owner) {
+			o.charge(1200)
+			o.mergeAll(o.failOver(nil))
+		},
+		"a backup": func(o *owner) {
+			o.charge(1200)
+			backup := o.backUp()
+			o.load(nil)
+			o.restoreAll(backup, state.RestoreOptions{})
+		},
+		"a mistake": func(o *owner) {
+			o.charge(1200)
+			o.undo(o.apply("pro TIER pro WINDOW 1h BUCKET m"))
+		},
+		"a sender that knows the policy first": func(o *owner) {
+			o.apply(anyone + strings.TrimSuffix(team, ";"))
+			lagging := o.view
+			o.apply(plans)
+			ahead := o.view
+			o.view = lagging
+			o.decideBy(ahead, take(600))
+			o.decideBy(ahead, take(600))
+			o.bill()
+			o.view = ahead
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := newOwner(t, plans)
+			o.record("", "")
+			o.follow()
+			o.sendsTier = "pro"
+			use(o)
+			o.wait(second)
+			o.apply(plans + " LIMIT 5000")
+			o.follow()
+			o.passDate()
+			const want = "pro: 1200 of 5000, 0 over, overage 500"
+			if w := o.bill().Ended[0]; describeBill(w.Terms, w.Used) != want {
+				t.Errorf("got %q, want %q", describeBill(w.Terms, w.Used), want)
 			}
 		})
 	}
@@ -312,20 +384,23 @@ func billEverySequence(t *testing.T, length int) {
 	extend(nil)
 }
 
-// Once a grant has ended, nothing but the limit of a late copy tells of it.
+// Once a grant has ended, nothing but a late copy tells of it.
 func TestEndedGrantCountsOnce(t *testing.T) {
-	o := newOwner(t, threePlans)
-	o.charge(1200)
-	o.grant(50)
-	late := o.unpaid(7)
-	o.passDate()
-	o.must(o.Add(home, late, o.now))
-	if w := o.bill().Ended[0]; w.Terms.Over(w.Used) != 157 {
-		t.Errorf("got %+v, want 157 units over", w)
+	for _, namesNoPolicy := range []bool{false, true} {
+		o := newOwner(t, threePlans)
+		o.namesNoPolicy = namesNoPolicy
+		o.charge(1200)
+		o.grant(50)
+		late := o.unpaid(7)
+		o.passDate()
+		o.must(o.Add(home, late, o.now))
+		if w := o.bill().Ended[0]; w.Terms.Over(w.Used) != 157 {
+			t.Errorf("got %+v, want 157 units over", w)
+		}
 	}
 }
 
-// Until the owner knows a grant, the units that were charged with it look like those of a higher plan.
+// Until the owner knows a grant, it must not take the units that were charged with it for those of a higher plan.
 func TestGrantThatTheOwnerLearnsLateCountsOnce(t *testing.T) {
 	for name, arrive := range map[string]func(o, sender *owner){
 		"a request": func(o, sender *owner) {
@@ -347,13 +422,19 @@ func TestGrantThatTheOwnerLearnsLateCountsOnce(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o, sender := newOwner(t, threePlans), newOwner(t, threePlans)
-			sender.grant(50)
-			o.now = sender.now
-			arrive(o, sender)
-			o.grant(50)
-			if terms := o.bill().Current; terms.Over(1207) != 157 {
-				t.Errorf("got %+v, want 157 units over", terms)
+			for _, namesNoPolicy := range []bool{false, true} {
+				if namesNoPolicy && name == "a fallback" { // nothing tells its limit from one that was lowered meanwhile
+					continue
+				}
+				o, sender := newOwner(t, threePlans), newOwner(t, threePlans)
+				o.namesNoPolicy, sender.namesNoPolicy = namesNoPolicy, namesNoPolicy
+				sender.grant(50)
+				o.now = sender.now
+				arrive(o, sender)
+				o.grant(50)
+				if terms := o.bill().Current; terms.Over(1207) != 157 {
+					t.Errorf("without names: %t: got %+v, want 157 units over", namesNoPolicy, terms)
+				}
 			}
 		})
 	}

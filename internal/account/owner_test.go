@@ -42,6 +42,9 @@ type owner struct {
 	changedAt  []int64
 	skipsPlans bool // it no longer calls FollowPlans, so noted plans would pile up
 
+	namesNoPolicy bool   // its charges are those of release 0.7.0
+	sendsTier     string // with each request
+
 	start   *policy.View // the policies with which each history begins; nil until the first
 	replica *state.Store // nil until a history needs it
 }
@@ -171,10 +174,13 @@ func (o *owner) wait(ns int64) {
 
 // askBy returns the bucket that a node with the given policies charges.
 func (o *owner) askBy(view *policy.View) state.Ask {
-	about := &policy.Request{Client: []byte("c"), Now: o.now}
+	about := &policy.Request{Client: []byte("c"), Tier: []byte(o.sendsTier), Now: o.now}
 	view.Identify(about)
 	rule := view.Resolve(about, nil)[0].Rule
 	ask := state.Ask{Slot: home, Key: rule.Bucket(nil, about), Spec: rule.Spec, Strict: rule.Strict(), Foreign: view != o.view}
+	if !o.namesNoPolicy {
+		ask.Policy = rule.Ref()
+	}
 	view.Personalize(&ask, rule, about)
 	return ask
 }
@@ -246,7 +252,12 @@ func (o *owner) backUp() (all []state.Record) {
 
 // unpaid returns units that a fallback allows now.
 func (o *owner) unpaid(units int64) *state.Record {
-	r := &state.Record{Key: o.ask().Key, Policy: true, Spec: o.ask().Spec}
+	ask := o.ask()
+	r := &state.Record{Key: ask.Key, Policy: true, Spec: ask.Spec}
+	if ask.Policy != nil {
+		_, end := ask.Spec.WindowAt(o.now)
+		r.Terms = &account.Terms{Plan: o.view.ChargedPlan(ask.Key, ask.Policy, ask.Spec, end, o.now)}
+	}
 	limit.Count(r.Spec, &r.Bucket, o.now, units)
 	return r
 }

@@ -9,8 +9,7 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// Terms say which units of a quota's fixed window are billed. They decide no request. Most counts need none, because the
-// spec of their last charge says it all.
+// Terms say which units of a quota's fixed window are billed. They decide no request.
 type Terms struct {
 	Plan   policy.Plan
 	Former Former
@@ -20,8 +19,6 @@ type Terms struct {
 // Former is what a window had when it last got a lower plan, in units.
 type Former struct {
 	Limit, Overage, Used int64
-
-	MayBeGrant bool // no policy has explained Limit, so it may include a grant that has not reached this node yet
 }
 
 // known reports whether t has a plan.
@@ -45,28 +42,28 @@ func (t Terms) Overage() int64 {
 
 // WithPlan returns the terms of a window with the given used units after a change of its plan.
 func (t Terms) WithPlan(next policy.Plan, used int64) Terms {
-	if t.Former.MayBeGrant && next.Granted > 0 && next.Total() == t.Former.Limit {
-		t.Former = Former{}
-	}
 	lower := next.Limit < t.Plan.Limit || next.Overage < t.Plan.Overage
-	otherGrant := next.Granted > 0 && mayHideGrant(t.Plan, next)
+	onlyNamed := t.Plan.Name == "" && t.Plan.Total() == next.Total() && t.Plan.Overage == next.Overage // its limit had the grant
 	exceedsFormer := used > t.Former.Used || t.Plan.Limit > t.Former.Limit
-	if lower && exceedsFormer && !otherGrant {
+	if lower && exceedsFormer && !onlyNamed {
 		t.Former = Former{Limit: t.Included() - t.Plan.Granted, Overage: t.Overage(), Used: used}
-		t.Former.MayBeGrant = t.Former.Limit == t.Plan.Limit && mayHideGrant(t.Plan, next)
 	}
 	t.Plan = next
 	return t
 }
 
-// mayHideGrant reports whether p may be the plan other with a grant that the policies no longer have, or not yet.
-func mayHideGrant(p, other policy.Plan) bool {
-	return p.Name == "" && p.Granted == 0 && p.Overage == other.Overage && p.Limit > other.Limit
+// orNone returns t, or no terms if it says no more than the count's spec.
+func (t Terms) orNone(spec *limit.Spec) Terms {
+	if t == (Terms{Plan: policy.PlanOf(*spec, 0)}) {
+		return Terms{}
+	}
+	return t
 }
 
-// Fit is a fast test that is true if a charge with spec leaves t as it is. used are the units afterwards.
-func (t Terms) Fit(spec *limit.Spec, used int64) bool {
-	return t.Plan.Gives(spec) && used >= t.Former.Used
+// Fit is a fast test that is true if a charge by a policy with spec leaves t as it is. used are the units afterwards.
+func (t *Terms) Fit(by *policy.Ref, spec *limit.Spec, used int64) bool {
+	samePolicy := by == nil || string(by.Name) == t.Plan.Name
+	return samePolicy && t.Plan.Gives(spec) && used >= t.Former.Used
 }
 
 // Within returns t for a window that may have had units refunded. Those that replace them count under the present plan.
@@ -80,9 +77,7 @@ func (f Former) joined(other Former, units int64) Former {
 	if f.Limit > 0 && f.Limit < other.Limit { // the units of f came after the higher plan
 		other.Limit = min(other.Limit, other.Used)
 	}
-	if f.Limit < other.Limit {
-		f.Limit, f.MayBeGrant = other.Limit, other.MayBeGrant
-	}
+	f.Limit = max(f.Limit, other.Limit)
 	f.Overage = max(f.Overage, other.Overage)
 	f.Used = max(f.Used+units, other.Used)
 	return f
@@ -95,19 +90,13 @@ func unitsOf(t *Terms) [6]*int64 {
 
 // The flags in the encoding of Terms.
 const (
-	flagSent = 1 << iota
-	flagMayBeGrant
+	flagSent    = 1 << iota
+	flagRetired // releases 0.6.0 and 0.7.0 may have set it
 )
 
 // Append encodes t for files and for other nodes.
 func (t Terms) Append(b []byte) []byte {
-	b = append(wire.AppendBytes(b, t.Plan.Name), 0)
-	if t.Plan.Sent {
-		b[len(b)-1] |= flagSent
-	}
-	if t.Former.MayBeGrant {
-		b[len(b)-1] |= flagMayBeGrant
-	}
+	b = wire.AppendBool(wire.AppendBytes(b, t.Plan.Name), t.Plan.Sent)
 	for _, n := range unitsOf(&t) {
 		b = binary.AppendUvarint(b, uint64(*n))
 	}
@@ -117,8 +106,7 @@ func (t Terms) Append(b []byte) []byte {
 // ReadTerms decodes and validates the result of Terms.Append.
 func ReadTerms(r *wire.Reader) (t Terms) {
 	t.Plan.Name = string(r.Bytes())
-	flags := r.AtMost(flagSent | flagMayBeGrant)
-	t.Plan.Sent, t.Former.MayBeGrant = flags&flagSent != 0, flags&flagMayBeGrant != 0
+	t.Plan.Sent = r.AtMost(flagSent|flagRetired)&flagSent != 0
 	for _, n := range unitsOf(&t) {
 		*n = r.AtMost(limit.MaxUnits)
 	}

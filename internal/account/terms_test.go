@@ -7,11 +7,13 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-func TestTermsKeepTheirFlags(t *testing.T) {
+func TestTermsKeepTheirFlag(t *testing.T) {
 	for _, sent := range []bool{false, true} {
-		for _, mayBeGrant := range []bool{false, true} {
-			want := Terms{Plan: policy.Plan{Name: "pro", Limit: 1000, Sent: sent}, Former: Former{Limit: 1050, MayBeGrant: mayBeGrant}}
-			r := wire.NewReader(want.Append(nil))
+		for _, retired := range []byte{0, flagRetired} {
+			want := Terms{Plan: policy.Plan{Name: "pro", Limit: 1000, Sent: sent}, Former: Former{Limit: 1050}}
+			encoded := want.Append(nil)
+			encoded[1+len("pro")] |= retired
+			r := wire.NewReader(encoded)
 			if got := ReadTerms(&r); got != want || r.Err() != nil {
 				t.Errorf("got %+v and %v, want %+v", got, r.Err(), want)
 			}

@@ -82,7 +82,7 @@ func (e *Engine) sendCharges(charges []charge) (all bool) {
 	for _, c := range charges {
 		op := &owner.Charge{Bucket: owner.InSlot(c.slot), Section: snapshot.Slot{Slot: c.slot, Written: sent}}
 		if c.units != nil {
-			op.Section.Records = []state.Record{c.units.record(sent)}
+			op.Section.Records = []state.Record{c.units.record(e.cfg.Policies.View(), sent)}
 		}
 		requests.add(new(ownerRequest).carry(e, op, continueWith(answered.Done)))
 	}

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
@@ -26,13 +27,14 @@ type unpaid struct {
 	end     int64  // the end of the quota's window, or 0 if the bucket keeps no previous window
 	until   int64  // from this time on, nothing is left to add
 
+	by   *policy.Ref      // the policy of the last units, if it is billed
 	once map[uint64]int64 // the units of the requests with ONCE by ID, so that each counts once
 }
 
 // newUnpaid returns n units that were allowed at now. Only a fixed window holds more than its capacity.
 func newUnpaid(rule *policy.Rule, bucket *policy.Ask, ofPolicy bool, n, now int64) unpaid {
 	spec := bucket.Spec
-	u := unpaid{Record: state.Record{Policy: ofPolicy, Strict: bucket.Strict, Spec: spec}, allowed: uint64(n)}
+	u := unpaid{Record: state.Record{Policy: ofPolicy, Strict: bucket.Strict, Spec: spec}, allowed: uint64(n), by: bucket.Policy}
 	limit.Count(spec, &u.Bucket, now, n)
 	u.until = u.fullAt(now)
 	if rule.Name != "" && policy.KeepsPrevious(spec) { // the rules of Envoy's domains have no name, and keep none
@@ -60,9 +62,9 @@ func (u *unpaid) due(now int64) uint64 {
 	return min(uint64(limit.Used(u.Spec, &u.Bucket, u.readAt(now))), u.allowed)
 }
 
-// add adds other, which has the same end, and takes its spec.
+// add adds other, which has the same end, and takes its spec and its policy.
 func (u *unpaid) add(other unpaid, now int64) {
-	if u.Spec != other.Spec {
+	if u.Spec != other.Spec || u.by != other.by {
 		*u, other = other, *u
 	}
 	at := u.readAt(now)
@@ -85,12 +87,15 @@ func (u *unpaid) add(other unpaid, now int64) {
 }
 
 // record returns what the owner should add. The requests with ONCE appear as in flight.
-func (u *unpaid) record(now int64) state.Record {
+func (u *unpaid) record(view *policy.View, now int64) state.Record {
 	var requests []limit.IDEntry[limit.Charge]
 	for _, id := range slices.Sorted(maps.Keys(u.once)) {
 		requests = append(requests, limit.IDEntry[limit.Charge]{ID: id, At: now, Value: limit.Charge{Units: u.once[id]}})
 	}
 	r := u.Record
+	if u.by != nil {
+		r.Terms = &account.Terms{Plan: view.ChargedPlan(policy.Unmarked(u.Key), u.by, u.Spec, u.end, now)}
+	}
 	if requests != nil {
 		r.Bucket.Reservations = limit.RestoreReservations(requests, nil, now)
 	}

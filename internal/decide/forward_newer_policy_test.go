@@ -52,7 +52,6 @@ func TestOwnersNewerPolicyDecides(t *testing.T) {
 func TestOwnersWindowsStartAQuota(t *testing.T) {
 	var policies [2]memcluster.Policies
 	pair := memcluster.NewPair(t, policy.OnErrorClosed, func(i int, cfg *memcluster.Config) { cfg.Policies = &policies[i] })
-	pair.Nodes[1].Store.KeepCounts(policies[1].View)
 	client := memcluster.KeyOn(1, "client")
 	setOnBoth(t, pair, "RL.POLICY.SET p LIMIT 10 WINDOW 24h")
 	pair.Nodes[0].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1s FORCE")

@@ -69,6 +69,10 @@ type Message struct {
 	// NewestPolicy is the newest policy version that the sender knows. The owner prefers
 	// its own policies if they are newer. With 0, it always uses the sender's specs.
 	NewestPolicy uint64
+	// NamesPolicies makes Append write each bucket's Policy. Release 0.7.0 refuses such a message.
+	NamesPolicies bool
+
+	refs []policy.Ref // the memory into which Read decodes those
 }
 
 func flagIf(set bool, flag byte) byte {
@@ -99,14 +103,41 @@ func (w *Message) Append(b []byte) []byte {
 	if flags&flagRequestID != 0 {
 		b = binary.BigEndian.AppendUint64(b, w.Request.ID)
 	}
+	if w.NamesPolicies {
+		b = w.appendPolicies(b)
+	}
 	return b
 }
 
-// Read decodes the result of Append. The keys point into b.
+// appendPolicies appends the Policy of each bucket that has one.
+func (w *Message) appendPolicies(b []byte) []byte {
+	for i := range w.Buckets {
+		if ref := w.Buckets[i].Policy; ref != nil {
+			b = wire.AppendBytes(append(b, byte(i)), ref.Name)
+			b = binary.AppendUvarint(b, ref.Version)
+			b = binary.AppendUvarint(b, uint64(ref.Limit))
+		}
+	}
+	return b
+}
+
+// readPolicies decodes the result of appendPolicies, which ends the message.
+func (w *Message) readPolicies(r *wire.Reader) {
+	w.refs = slices.Grow(w.refs[:0], len(w.Buckets))[:len(w.Buckets)]
+	for r.Len() > 0 && r.Err() == nil {
+		i := r.AtMost(int64(len(w.Buckets) - 1))
+		ref, bucket := &w.refs[i], &w.Buckets[i]
+		*ref = policy.Ref{Name: r.Bytes(), Version: r.Uvarint(), Limit: r.AtMost(limit.MaxUnits)}
+		r.Require(len(ref.Name) > 0 && len(ref.Name) <= policy.MaxName && ref.Limit > 0 && policy.KeepsPrevious(bucket.Spec))
+		bucket.Policy = ref
+	}
+}
+
+// Read decodes the result of Append. The keys and the names of policies point into b.
 func (w *Message) Read(b []byte) error {
 	r := wire.NewReader(b)
 	flags := r.Byte()
-	*w = Message{Policies: flags&flagPolicies != 0, Buckets: w.Buckets}
+	*w = Message{Policies: flags&flagPolicies != 0, Buckets: w.Buckets, refs: w.refs}
 	w.Request.AtMost, w.Request.Peek = flags&flagAtMost != 0, flags&flagPeek != 0
 	w.Request.Cost = r.AtMost(limit.MaxUnits)
 	if flags&flagID != 0 {
@@ -126,6 +157,7 @@ func (w *Message) Read(b []byte) error {
 		bucket := &w.Buckets[i]
 		bucket.Slot, bucket.Key = uint16(r.AtMost(MaxSlot)), r.Bytes()
 		r.Require(len(bucket.Key) > 0)
+		bucket.Policy = nil
 		readSpec(&r, bucket)
 	}
 	w.Request.End = flags&flagEndRequest != 0
@@ -133,6 +165,9 @@ func (w *Message) Read(b []byte) error {
 	if flags&flagRequestID != 0 {
 		w.Request.ID = r.BigEndian64()
 		r.Require(w.Request.ID != 0)
+	}
+	if w.NamesPolicies = w.Policies && r.Len() > 0; w.NamesPolicies {
+		w.readPolicies(&r)
 	}
 	r.Require(!w.Request.Ends() || w.Request.Check() == nil)
 	return endOfMessage(&r)
@@ -216,7 +251,7 @@ func ReadNewer(r *wire.Reader) Newer {
 	return n
 }
 
-// appendSpec appends all fields of bucket except its slot and key.
+// appendSpec appends all fields of bucket except its slot, its key and its policy.
 func appendSpec(b []byte, bucket *policy.Ask) []byte {
 	flags := flagIf(bucket.Strict, bucketStrict) | flagIf(bucket.HasCost, bucketCost) | flagIf(bucket.Spec.Calendar != nil, bucketCalendar)
 	if bucket.Penalty != 0 {

@@ -2,6 +2,8 @@ package owner
 
 import (
 	"bytes"
+	"encoding/hex"
+	"reflect"
 	"testing"
 
 	"github.com/rlserver/rlserver/limit"
@@ -23,6 +25,10 @@ func FuzzWireRequest(f *testing.F) {
 	f.Add(one.Append(nil))
 	q.ID = state.TakeID{By: 1 << 63, N: 7}
 	f.Add(q.Append(nil))
+	q.NamesPolicies = true
+	q.Buckets[1].Spec = limit.Spec{Algorithm: limit.FixedWindow, Limit: 9, Window: policy.QuotaWindow, Burst: 9}
+	q.Buckets[1].Policy = &policy.Ref{Name: []byte("pro"), Version: 3, Limit: 7}
+	f.Add(q.Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var q, again Message
 		if q.Read(b) != nil {
@@ -35,4 +41,30 @@ func FuzzWireRequest(f *testing.F) {
 			t.Errorf("%x changes", b)
 		}
 	})
+}
+
+func TestChargeNamesItsPolicy(t *testing.T) {
+	daily := limit.Spec{Algorithm: limit.FixedWindow, Limit: 9, Window: policy.QuotaWindow, Burst: 9}
+	sent := Message{Policies: true, Request: limit.Request{Cost: 1}, Buckets: []policy.Ask{
+		{Key: []byte("a"), Spec: daily},
+		{Key: []byte("b"), Spec: daily, Policy: &policy.Ref{Name: []byte("pro"), Version: 3, Limit: 7}},
+	}}
+	unnamed := sent.Append(nil)
+	sent.NamesPolicies = true
+	named := sent.Append(nil)
+	if added := hex.EncodeToString(bytes.TrimPrefix(named, unnamed)); added != "010370726f0307" {
+		t.Errorf("the name adds %s", added)
+	}
+	var got Message
+	if err := got.Read(named); err != nil || !reflect.DeepEqual(got.Buckets, sent.Buckets) {
+		t.Errorf("got %+v, %v", got.Buckets, err)
+	}
+	if err := got.Read(unnamed); err != nil || got.Buckets[1].Policy != nil {
+		t.Errorf("the next message has %+v, %v", got.Buckets[1].Policy, err)
+	}
+	for _, end := range []string{"\x02\x03pro\x03\x07", "\x01\x00\x03\x07", "\x01\x03pro\x03\x00", "\x01\x03pro\x03"} {
+		if got.Read(append(unnamed, end...)) == nil {
+			t.Errorf("%q is accepted", end)
+		}
+	}
 }

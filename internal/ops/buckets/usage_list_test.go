@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/memcluster"
@@ -63,7 +64,7 @@ func TestListUsageSelectsTheLimit(t *testing.T) {
 		"changed grant":       {[]string{grant(5), pro, grant(7)}, "pro 50/1000+7"},
 		"removed grant":       {[]string{grant(5), free, grant(0)}, "free 50/100+0"},
 		"grant and upgrade":   {[]string{grant(5), free, record + "TIER pro"}, "pro 50/1000+5"},
-		"raised limit":        {[]string{free, set("free TIER free LIMIT 200")}, "free 50/100+0"},
+		"raised limit":        {[]string{free, set("free TIER free LIMIT 200")}, "free 50/200+0"},
 		"raised with record": {
 			[]string{record + "TIER free", charge, set("free TIER free LIMIT 200")}, "free 50/200+0",
 		},
@@ -258,5 +259,48 @@ func TestListTellsPlansApartByTheirOverage(t *testing.T) {
 			}
 		}
 		from = page.Next
+	}
+}
+
+const (
+	pro  = "RL.POLICY.SET pro TIER pro BUCKET b OVERAGE 500" + monthly
+	team = "RL.POLICY.SET team TIER team BUCKET b OVERAGE 500" + monthly
+)
+
+// The clients have no records, so only their charges tell which of two equal plans they have.
+func TestListNamesThePolicyOfTheCharge(t *testing.T) {
+	c := memcluster.NewPair(t, policy.OnErrorLocal)
+	sender := c.Nodes[0]
+	local, remote, unpaid := memcluster.KeyOn(0, "a"), memcluster.KeyOn(1, "b"), memcluster.KeyOn(1, "c")
+	switched := memcluster.KeyOn(1, "d")
+	sender.MustSend(pro+" LIMIT 1000", team+" LIMIT 1000",
+		"RL.CHECK "+local+" TIER pro COST 1200", "RL.CHECK "+remote+" TIER pro COST 1200",
+		"RL.CHECK "+switched+" TIER pro COST 600", "RL.CHECK "+switched+" TIER team COST 600")
+	c.Down[1] = decide.ErrNotExecuted
+	sender.MustSend("RL.CHECK " + unpaid + " TIER pro COST 7")
+	c.Down[1] = nil
+	sender.ChargeFallbacks(t.Context())
+
+	sender.MustSend(pro + " LIMIT 5000")
+	for _, n := range c.Nodes {
+		expectList(t, n, "b",
+			local+": pro 1200/5000+0", remote+": pro 1200/5000+0", unpaid+": pro 7/5000+0", switched+": team 1200/1000+0")
+	}
+}
+
+func TestListGuessesNoPolicy(t *testing.T) {
+	hasOldOwner := func(_ int, cfg *memcluster.Config) { cfg.Forwarding.HasOldOwner = func() bool { return true } }
+	client := memcluster.KeyOn(1, "client")
+	for name, window := range map[string]string{"a quota during an upgrade": monthly, "a rate": " WINDOW 1h"} {
+		t.Run(name, func(t *testing.T) {
+			n := memcluster.NewPair(t, policy.OnErrorError, hasOldOwner).Nodes[0]
+			set := func(tier string, limit int) string {
+				return fmt.Sprintf("RL.POLICY.SET %[1]s TIER %[1]s BUCKET b LIMIT %d%s", tier, limit, window)
+			}
+			n.MustSend(set("free", 100), set("pro", 1000), set("team", 1000), "RL.CHECK "+client+" TIER free COST 50")
+			expectList(t, n, "b", client+": free 50/100+0")
+			n.MustSend("RL.CHECK " + client + " TIER team COST 50")
+			expectList(t, n, "b", client+":  100/1000+0")
+		})
 	}
 }

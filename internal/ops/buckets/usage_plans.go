@@ -11,8 +11,8 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// plans holds the policies that share the buckets of one name. A bucket stores only the spec of its last
-// charge, so plans finds the policy, and the limit that ListUsage shows.
+// plans holds the policies that share the buckets of one name. The owner knows the policy of a quota with
+// fixed windows. Any other bucket stores only the spec of its last charge.
 type plans struct {
 	*policy.Plans
 	view  *policy.View
@@ -42,7 +42,7 @@ func (s *Service) plansOf(name string) (*plans, error) {
 
 // readingOf returns the policy of a scanned bucket, and the bucket with the limit to show: the one that the
 // client's record selects, or else that of the last charge. For a client without a record, the list still shows
-// the policy's current limit if the client has a grant, or if the policy is a quota with fixed windows.
+// the policy's current limit if the client has a grant. The bill of a quota replaces both.
 func (p *plans) readingOf(scanned *policy.Ask) reading {
 	var hasRecord bool
 	p.about, hasRecord = p.view.RequestOf(scanned.Key, p.now)
@@ -53,14 +53,25 @@ func (p *plans) readingOf(scanned *policy.Ask) reading {
 		candidates = append(candidates, p.General...)
 	}
 	granted := p.view.Personalize(&policy.Ask{Spec: p.First.Spec}, p.First, about)
-	rule := cmp.Or(likeliest(candidates, scanned.Spec, granted), p.First)
+	found := onlyGiving(candidates, &scanned.Spec, granted)
+	switch {
+	case byRecord:
+		found = cmp.Or(found, candidates[0])
+	case p.Count == 1:
+		found = p.First
+	}
 
+	rule := cmp.Or(found, p.First)
 	r := reading{Bucket: owner.Bucket{Rule: rule, Ref: policy.Ask{Slot: scanned.Slot, Key: scanned.Key}}, scanned: true}
 	owner.UseRule(&r.Ref, rule)
 	r.granted = p.view.Personalize(&r.Ref, rule, about)
+	r.unknownRule = found == nil
 	// The last charge may predate today's grant, or include one that was removed.
 	grantMayDiffer := granted > 0 || scanned.Spec.Limit > rule.Limit && p.takesGrants(rule, about)
-	if !byRecord && !grantMayDiffer {
+	switch {
+	case r.unknownRule:
+		r.Ref.Spec, r.granted = scanned.Spec, 0
+	case !byRecord && !grantMayDiffer:
 		r.Ref.Spec = scanned.Spec
 	}
 	return r
@@ -79,17 +90,17 @@ func (p *plans) takesGrants(rule *policy.Rule, about *policy.Request) bool {
 	return err == nil
 }
 
-// likeliest returns the rule that best explains a charge with the spec charged, or nil if there are no rules.
-// That is the one that gives this spec with today's grant, or else its limit with the smallest other grant.
-func likeliest(rules []*policy.Rule, charged limit.Spec, granted int64) (best *policy.Rule) {
-	last := charged.Limit
+// onlyGiving returns the rule that has the limit and the burst of spec after a grant, or nil if none or several have.
+func onlyGiving(rules []*policy.Rule, spec *limit.Spec, granted int64) (found *policy.Rule) {
 	for _, rule := range rules {
-		switch {
-		case rule.Limit+granted == last && charged.WithOverage(rule.Overage).Overage() == charged.Overage():
-			return rule
-		case best == nil, best.Limit > last && rule.Limit < best.Limit, best.Limit < rule.Limit && rule.Limit <= last:
-			best = rule
+		gives := rule.Limit+granted == spec.Limit && min(rule.Spec.Burst+granted, limit.MaxUnits) == spec.Burst
+		if !gives || rule == found {
+			continue
 		}
+		if found != nil {
+			return nil
+		}
+		found = rule
 	}
-	return best
+	return found
 }
