@@ -15,10 +15,10 @@ import (
 )
 
 // newClusterWithGateway starts the nodes, and then a gateway, which is not among s.Nodes.
-func newClusterWithGateway(t *testing.T, size int) (s *testCluster, gateway *harness.Node) {
+func newClusterWithGateway(t *testing.T, size int, flags ...string) (s *testCluster, gateway *harness.Node) {
 	t.Helper()
 	secret := []string{"--gateway-secret-file", servertest.WriteFile(t, "secret", strings.Repeat("g", 32))}
-	s = newTestClusterOf(t, size, nil, secret...)
+	s = newTestClusterOf(t, size, nil, append(flags, secret...)...)
 	var buses []string
 	for _, n := range s.Nodes {
 		buses = append(buses, n.BusAddr)

@@ -16,14 +16,14 @@ type resetTest struct {
 	*testCluster
 	*quotas
 
-	asked, replica, owner *harness.Node
+	asked, replica, owner, gateway *harness.Node
 }
 
 func simulateResets(t *testing.T, test func(*testing.T, *resetTest)) {
 	t.Helper()
 	servertest.Simulate(t, func(t *testing.T) {
-		s := newTestCluster(t, nil, "--sync", "1m")
-		r := &resetTest{s, s.newQuotas(t, 40, loosely), s.Nodes[0], s.Nodes[1], s.Nodes[2]}
+		s, gateway := newClusterWithGateway(t, 3, "--sync", "1m")
+		r := &resetTest{s, s.newQuotas(t, 40, loosely), s.Nodes[0], s.Nodes[1], s.Nodes[2], gateway}
 		r.useAll(r.asked, 7)
 		settle(t, s.Nodes...)
 		test(t, r)
@@ -85,15 +85,49 @@ func TestResetOutlastsACrashOfTheReplica(t *testing.T) {
 	})
 }
 
+// The owner and its replica fail before their next round of replication, and their next write.
+func TestRefundOutlastsACrashOfBothCopies(t *testing.T) {
+	simulateResets(t, func(t *testing.T, r *resetTest) {
+		harness.WaitPolicy(t, []*harness.Node{r.gateway}, "quota")
+		r.send(r.asked, "RL.ALLOW %s 100 30d COST 7")
+		settle(t, r.Nodes...)
+		for _, n := range []*harness.Node{r.asked, r.gateway} {
+			for i, reply := range slices.Concat(r.send(n, "RL.REFUND %s 2 POLICY quota"), r.send(n, "RL.REFUND %s 3")) {
+				if !strings.HasPrefix(reply, fmt.Sprintf("[:%d ", 2+i/len(r.used))) {
+					t.Fatalf("refund %d through %s: %s", i, n.Name, reply)
+				}
+			}
+		}
+		for i := range r.used {
+			r.used[i] -= 4
+		}
+		killAll(t, r.replica, r.owner)
+		startTogether(t, r.replica)
+		r.expectResetsStay()
+		for i, reply := range r.send(r.asked, "RL.ALLOW %s 100 30d COST 0") {
+			if !strings.HasPrefix(reply, "[:1 :100 :99 ") {
+				t.Errorf("key %d: %s", i, reply)
+			}
+		}
+	})
+}
+
 // The replica could take over with a copy from before the reset.
 func TestResetWithoutItsReplicaIsNotAcknowledged(t *testing.T) {
 	simulateResets(t, func(t *testing.T, r *resetTest) {
 		r.asked.Do(t, "RL.POLICY.SET login TIER login LIMIT 5 WINDOW 1h")
 		harness.WaitPolicy(t, r.Nodes, "login")
 		client := clientIn(r.SlotsWhere(t, r.owner, func(name string) bool { return name == r.replica.Name }))
+		r.owner.Do(t, "RL.CHECK "+client)
+		r.owner.Do(t, "RL.CHECK "+client+" TIER login")
 		replicaLeads, epoch := r.leader(t) == r.replica, r.owner.Status(t)["epoch"]
 		r.owner.Isolate(t, r.replica)
-		r.owner.Do(t, "RL.RESET "+client+" POLICY login") // a short window does not wait
+		r.owner.Do(t, "RL.REFUND "+client+" 1 POLICY login") // a short window does not wait
+		r.owner.Do(t, "RL.RESET "+client+" POLICY login")
+		refund := "RL.REFUND " + client + " 1 POLICY quota"
+		if reply, _ := r.owner.Try(refund); !strings.HasPrefix(reply, "-ERR outcome unknown: the refund was made, but") {
+			t.Errorf("the refund of a quota: %s", reply)
+		}
 		command := "RL.RESET " + client + " POLICY quota"
 		if reply, _ := r.owner.Try(command); !strings.HasPrefix(reply, "-ERR outcome unknown: the reset was made, but") {
 			t.Errorf("the reset of a quota: %s", reply)
@@ -149,4 +183,13 @@ func clientIn(slots []uint16) string {
 			return name
 		}
 	}
+}
+
+func TestGatewayRefundsOnTheOnlyMember(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		_, gateway := newClusterWithGateway(t, 1)
+		c := harness.Dial(t, gateway.Addr, nil)
+		c.Expect(t, "RL.ALLOW k 100 30d COST 7", "[:1 ")
+		c.Expect(t, "RL.REFUND k 3", "[:3 :96]")
+	})
 }

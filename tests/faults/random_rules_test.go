@@ -349,8 +349,9 @@ func (j *judge) withLosses(e *entry, s step) step {
 			s = s.doubted(lostUnpaidUnits)
 		}
 	}
-	// A reset or restore is acknowledged only when the owner and the replica have saved it.
-	safeguarded := e.action == reset || e.action == restore && e.outcome == executed
+	// A reset, refund or restore is acknowledged only when the owner and the replica have saved it.
+	confirmed := e.outcome == executed && (e.action == refund || e.action == restore)
+	safeguarded := e.action == reset || confirmed
 	if !safeguarded && j.ownerCrashed(period{stored.from, j.savedAfter(stored.to)}) {
 		s = s.doubted(lastMoments)
 	}
@@ -360,7 +361,8 @@ func (j *judge) withLosses(e *entry, s step) step {
 			s = s.delayed(awaitedUnits, j.completeAfter(j.copiedAfter(stored.to)))
 		}
 	case subtract:
-		if j.mayBeOnOneCopy(stored) || j.oldCopyMayReturn(stored) || j.newReplicaCrashed(stored) {
+		mayBeMissed := j.mayBeOnOneCopy(stored) || j.oldCopyMayReturn(stored) || j.newReplicaCrashed(stored)
+		if !safeguarded && mayBeMissed {
 			s = s.doubted(outdatedCopy)
 		}
 	case setTo:

@@ -3,7 +3,7 @@
 // the operations of package owner.
 //
 // A method with a context waits for the owners. The RESP server must not wait, so it takes the Operations of a Reset,
-// an Explanation or a UsageQuery to its decide.Pipeline, and then reads the results.
+// a Refund, an Explanation or a UsageQuery to its decide.Pipeline, and then reads the results.
 //
 // All times are Unix nanoseconds, and all durations are nanoseconds, unless a name ends in MS.
 package buckets
