@@ -36,12 +36,9 @@ func isPause(r *state.Record) bool {
 	return r.Policy && bytes.HasPrefix(r.Key, []byte(pausePrefix))
 }
 
-// readPause gives the pause in key to the section's last record. There is none if the first part of that record was lost.
-func (r *Reader) readPause(d *decoder, key []byte, now int64) {
-	if len(r.slot.Records) == 0 {
-		return
-	}
-	last, k := &r.slot.Records[len(r.slot.Records)-1], wire.NewReader(key[len(pausePrefix):])
+// readPause gives the pause in key to last.
+func readPause(d *decoder, last *state.Record, key []byte, now int64) {
+	k := wire.NewReader(key[len(pausePrefix):])
 	if d.Require(!last.Gone && storesDebt(last.Spec)); d.Err() != nil {
 		return
 	}

@@ -35,12 +35,8 @@ func isTerms(r *state.Record) bool {
 	return r.Policy && bytes.HasPrefix(r.Key, []byte(termsPrefix))
 }
 
-// readTerms adds the terms in key to the section's last record. There is none if the first part of that record was lost.
-func (r *Reader) readTerms(d *decoder, key []byte, now int64) {
-	if len(r.slot.Records) == 0 {
-		return
-	}
-	last := &r.slot.Records[len(r.slot.Records)-1]
+// readTerms gives the terms in key to last.
+func (r *Reader) readTerms(d *decoder, last *state.Record, key []byte, now int64) {
 	d.Require(last.Spec.Algorithm == limit.FixedWindow)
 	if bytes.Equal(key, r.lastTermsKey) { // most quotas have one of a few plans
 		last.Terms = r.lastTerms

@@ -116,6 +116,9 @@ func (w *Writer) record(s *Slot, r *state.Record) {
 	if r.Terms != nil {
 		w.terms(r, s.Written)
 	}
+	if len(r.Receipts) > 0 {
+		w.receipts(r, s.Written)
+	}
 }
 
 // parts encodes a bucket with a sliding log or request IDs into the current section. It splits a

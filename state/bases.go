@@ -21,7 +21,7 @@ const (
 type slotGaps struct {
 	account.Gaps
 	bases    map[*entry][]account.Base
-	receipts map[receipt]int64 // the units of each
+	receipts map[receiptKey]Receipt
 }
 
 // gapsOf returns sl.gaps. In a healthy cluster, it does not load that part of the slot into the CPU cache.
@@ -34,7 +34,7 @@ func (s *Store) gapsOf(sl *slot) *slotGaps {
 
 func (s *Store) ensureGaps(sl *slot) *slotGaps {
 	if sl.gaps == nil {
-		sl.gaps = &slotGaps{bases: map[*entry][]account.Base{}, receipts: map[receipt]int64{}}
+		sl.gaps = &slotGaps{bases: map[*entry][]account.Base{}, receipts: map[receiptKey]Receipt{}}
 		s.gapSlots.Add(1)
 	}
 	return sl.gaps

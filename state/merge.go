@@ -44,7 +44,7 @@ func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
 				s.repeatFlush(&s.slots[slot%Slots], c, now)
 			}
 		default:
-			a.Merge(s.withoutReceipts(slot, r, now), version)
+			a.Merge(s.withoutReceipts(slot, r, version, now), version)
 		}
 	})
 }

@@ -18,6 +18,8 @@ type Record struct {
 	Bases  []Base         // by ascending version; only while the slot has gaps
 	Terms  *account.Terms // of a quota's bill, and immutable; nil if no policy is known
 
+	Receipts []Receipt // of the ended requests in Bucket; only while the slot has gaps
+
 	// Gone means that the key was deleted. Spec and Bucket are unset.
 	Gone bool
 	// All, together with Gone, deletes every bucket of the slot, including policy buckets. The
@@ -48,7 +50,7 @@ func (s *Store) Records(slot uint16, now int64, visit Visit) {
 // RecordsAt is one step of Records: it examines about 128 entries from position pos, which is 0 at first.
 // It returns the next position, and whether entries remain. A position has no meaning in another Store.
 // It is meant for backups of served slots, and first moves each bucket to its schedule in the policies of KeepCounts.
-// It leaves out bases, marks and kept counts, because their slot versions and change IDs mean nothing in another cluster.
+// It leaves out bases, receipts, marks and kept counts, whose slot versions and change IDs mean nothing in another cluster.
 func (s *Store) RecordsAt(slot uint16, pos uint64, now int64, visit Visit) (next uint64, more bool) {
 	return s.recordsAt(s.listedSlot(slot, pos, now), pos, now, true, visit)
 }
@@ -71,7 +73,7 @@ func (s *Store) recordsAt(sl *slot, pos uint64, now int64, forBackup bool, visit
 	})
 	sl.mu.Unlock()
 	for i := 0; forBackup && i < len(b.records); i++ {
-		b.records[i].Bases = nil
+		b.records[i].Bases, b.records[i].Receipts = nil, nil
 	}
 	if len(b.records) > 0 || b.lossAt != 0 {
 		visit(b.lossAt, b.records)
@@ -209,6 +211,7 @@ func (b *batch) add(s *Store, sl *slot, e *entry, now int64, w Collector) {
 	}
 	if r.Bucket.Reservations != nil {
 		r.Bucket.Reservations = b.copyIDs(sl.extra(e).rare, r.Spec, now, w)
+		r.Receipts = s.receiptsOf(sl, e, r.Bucket.Reservations)
 		b.work += (len(r.Bucket.Reservations.InFlight()) + len(r.Bucket.Reservations.Ended())) / logPerWork
 	}
 }
@@ -326,6 +329,9 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 		s.arrived.add(sl.number)
 	}
 	s.setBases(sl, e, convertBases[account.Base](r.Bases))
+	for _, receipt := range r.Receipts {
+		s.storeReceipt(&at, receipt)
+	}
 	if kinds[at.kind].sweep == withGaps {
 		s.ensureGaps(sl) // so that SetGaps looks for it
 	}

@@ -466,3 +466,33 @@ func (w world) try(o *owner, sequence []string) error {
 	}
 	return h.finish()
 }
+
+// The first owner fails alone with a request, and the second one charges its retry. The third one gets both copies.
+func TestRetryCountsOnceAfterTheSlotMovesAgain(t *testing.T) {
+	once := limit.Request{ID: 1, Cost: 64, Once: true}
+	for name, gaps := range map[string][]uint64{"a handover": {5}, "a takeover": {5, 7}} {
+		t.Run(name, func(t *testing.T) {
+			o := newOwner(t, month)
+			o.charge(100)
+			replicated := o.copy()
+			o.decideBy(o.view, once)
+			first := o.failOver(replicated)
+			o.decideBy(o.view, once)
+			sent := o.changes()
+			o.charge(7)
+			second := o.copy()
+			if len(gaps) == 1 {
+				sent = second
+			}
+
+			o.SetGaps(home, nil, o.now) // as in the next owner's store
+			o.load(sent)
+			o.SetGaps(home, gaps, o.now)
+			o.mergeAll(first)
+			for _, r := range second {
+				o.must(o.Merge(home, 5, &r, o.now))
+			}
+			o.expectUsed(171)
+		})
+	}
+}
