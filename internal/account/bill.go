@@ -287,7 +287,7 @@ func (a *Account) Settle(req limit.Request) {
 	t.Closed, t.Restarted = next, t.Restarted || next.Bucket.B == 0
 }
 
-// SettleKept is Settle for the kept count of d, which has no request IDs. It takes units from its previous window.
+// SettleKept is Settle for the kept count of d, which has no requests in flight. It takes units from its previous window.
 func (a *Account) SettleKept(d *policy.Detour, units int64) {
 	t := a.counting(d)
 	if t == nil {

@@ -39,7 +39,8 @@ func (a *Account) counting(d *policy.Detour) *Tally {
 	return kept
 }
 
-// startKept starts the kept count of d as a copy of its bucket without request IDs, or empty if d leads to another bucket.
+// startKept starts the kept count of d as a copy of its bucket, or empty if d leads to another bucket. Of the request IDs
+// it has only those that have ended, because a short window would forget them before their retries arrive.
 func (a *Account) startKept(kept *Tally, d *policy.Detour) {
 	start := &Count{Spec: d.Spec}
 	if !a.hasRoomFor(start) {
@@ -56,6 +57,7 @@ func (a *Account) startKept(kept *Tally, d *policy.Detour) {
 		} else {
 			start, c.Bucket.Reservations = c, nil
 		}
+		start.keepEnded(from.Current, a.Now)
 	}
 	a.put(kept, start)
 }

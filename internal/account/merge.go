@@ -12,12 +12,12 @@ import (
 // This file combines an account with units that were counted elsewhere.
 
 // Pay is Add for the units that a fallback has allowed. The requests in flight of c stand for those with ONCE. Each
-// counts only if the bucket does not know its ID, and has ended afterwards. Pay returns those that count.
+// counts only if the account does not know its ID, and has ended afterwards. Pay returns those that count.
 func (a *Account) Pay(c *Count) (fresh []limit.IDEntry[limit.Charge]) {
 	t, requests := &a.Own().Tally, c.Bucket.Reservations.InFlight()
 	c.Bucket.Reservations = nil
 	for _, r := range requests {
-		if own := t.Current; own != nil && limit.StateOf(own.Spec, own.Spec, &own.Bucket, a.Now, r.ID) != limit.IDUnknown {
+		if a.knows(r.ID) {
 			c.Deduct(r.Value.Units, a.Now)
 		} else {
 			fresh = append(fresh, r)
@@ -34,6 +34,14 @@ func (a *Account) Pay(c *Count) (fresh []limit.IDEntry[limit.Charge]) {
 	}
 	a.put(t, own) // even without a fresh one, so that no give-back undoes a charge that a repeated request relies on
 	return fresh
+}
+
+// knows reports whether the account's bucket, or a count that is kept for it, has a request's ID.
+func (a *Account) knows(id uint64) bool {
+	return slices.ContainsFunc(a.withKept(a.Own()), func(t *Tally) bool {
+		c := t.Current
+		return c != nil && limit.StateOf(c.Spec, c.Spec, &c.Bucket, a.Now, id) != limit.IDUnknown
+	})
 }
 
 // Deduct takes units that the account has already out of c, a count from elsewhere, even if its window has ended.

@@ -63,7 +63,9 @@ func (a *Account) resetKept(d *policy.Detour) (used bool) {
 	kept := a.kept(d)
 	if old := kept.Current; old != nil {
 		used = old.inUse(a.Now)
-		a.put(&kept.Tally, &Count{Spec: d.Spec, Strict: old.Strict})
+		full := &Count{Spec: d.Spec, Strict: old.Strict}
+		full.keepEnded(old, a.Now)
+		a.put(&kept.Tally, full)
 	}
 	if d.UndoneBy != 0 || !d.Moves() {
 		return used

@@ -496,3 +496,31 @@ func TestRetryCountsOnceAfterTheSlotMovesAgain(t *testing.T) {
 		})
 	}
 }
+
+// A fallback has allowed the retry of a request. Its units arrive when a mistake's short window has forgotten the ID.
+func TestUnpaidRetryCountsOnceAfterAMistake(t *testing.T) {
+	for _, story := range []string{"pay undo", "undo pay", "reset pay undo"} {
+		t.Run(story, func(t *testing.T) {
+			o := newOwner(t, month)
+			o.decideBy(o.view, limit.Request{ID: 1, Cost: 45, Once: true})
+			late := o.unpaid(45)
+			retry := []limit.IDEntry[limit.Charge]{{ID: 1, At: o.now, Value: limit.Charge{Units: 45}}}
+			late.Bucket.Reservations = limit.RestoreReservations(retry, nil, o.now)
+			id, want := o.apply("p WINDOW 1s"), int64(52)
+			o.charge(7)
+			o.wait(20 * minute)
+			for event := range strings.FieldsSeq(story) {
+				switch event {
+				case "pay":
+					o.must(o.Add(home, late, o.now))
+				case "undo":
+					o.undo(id)
+				case "reset":
+					o.ResetPolicy(o.ask(), o.now)
+					want = 0
+				}
+			}
+			o.expectUsed(want)
+		})
+	}
+}

@@ -43,6 +43,7 @@ func (a *Account) takeKept(d *policy.Detour) (count, previous *Count) {
 // convertBack replaces a bucket with the kept count of d, which is one of its detours.
 func (a *Account) convertBack(d *policy.Detour, detours []policy.Detour) {
 	bucket := &a.bucket(d.From).Tally
+	withIDs := a.kept(d).Current
 	kept, previous := a.takeKept(d)
 	if kept == nil {
 		if previous != nil { // it may outlast its kept count
@@ -66,8 +67,9 @@ func (a *Account) convertBack(d *policy.Detour, detours []policy.Detour) {
 		}
 	}
 	if old := bucket.Current; old != nil && old.Spec.Algorithm != limit.Concurrency {
-		kept.Bucket.Reservations = old.Bucket.Reservations // so that requests in flight can be settled
+		kept.Bucket.Reservations = old.clone(a.Now).Bucket.Reservations // so that requests in flight can be settled
 	}
+	kept.keepEnded(withIDs, a.Now)
 	replace(bucket, kept)
 }
 
