@@ -160,9 +160,8 @@ func keysByOwner(ctx context.Context, nodes []*process, n int) ([][]int, error) 
 		return nil, err
 	}
 	owned := make([][]int, len(nodes))
-	name := template{[]byte(anyKey), len(anyKey)}
 	for key := range n {
-		node := owners[state.Slot(name.append(nil, key))]
+		node := owners[state.Slot([]byte(keyName(key)))]
 		owned[node] = append(owned[node], key)
 	}
 	return owned, nil

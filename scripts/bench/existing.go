@@ -6,7 +6,7 @@ import (
 )
 
 func existingRows() []row {
-	return []row{incr(redis), increx("86400"), lua(), incr(valkey), allow("86400"), check()}
+	return []row{incr(redis), increx("86400"), lua(), incr(valkey), allow("86400"), visitorCheck()}
 }
 
 // existing measures decisions for existing keys at each pipeline length. It also reports the CPU

@@ -23,6 +23,8 @@ type order struct {
 	Command, Want []string // as in row
 	MayDeny       bool     // a denial is counted, and is no error
 	Keys          []int
+
+	ThreeDescriptors bool // in each of Envoy's calls, and not one
 }
 
 // latency is the generator's result, in seconds.

@@ -198,6 +198,10 @@ func rewriteAOF(ctx context.Context, server *process) error {
 	return server.waitFor(ctx, done, "INFO", "persistence")
 }
 
+func withoutWork(t *target) bool {
+	return slices.Contains([]string{atRest, forwarding, besideBusy}, t.label)
+}
+
 func latencyTable(targets []*target) string {
 	ratio := column{"p99 × Redis", func(t *target) string {
 		if t.label == besideBusy {
@@ -205,12 +209,18 @@ func latencyTable(targets []*target) string {
 		}
 		return ratioOf(sample.p99, t, lookup(targets, redis, atRest))
 	}}
+	besideRewrite := column{"p99 × Redis' rewrite", func(t *target) string {
+		if t.software == redis || withoutWork(t) {
+			return none
+		}
+		return ratioOf(sample.p99, t, lookup(targets, redis, rewriting))
+	}}
 	duration := column{"work, s", func(t *target) string {
-		if slices.Contains([]string{atRest, forwarding, besideBusy}, t.label) {
+		if withoutWork(t) {
 			return none
 		}
 		return digits3(median(t.each(func(s sample) float64 { return s.seconds })))
 	}}
 	return tabulate(commas(fixedRate)+" requests/s", targets,
-		medianOf("p50, ms", sample.p50), medianOf("p99", sample.p99), medianOf("p99.9", sample.p999), ratio, duration)
+		medianOf("p50, ms", sample.p50), medianOf("p99", sample.p99), medianOf("p99.9", sample.p999), ratio, besideRewrite, duration)
 }

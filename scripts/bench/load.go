@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,30 +17,45 @@ const connections = 50
 
 // anyKey marks where a command has its 16-byte key. Each request replaces the last keyDigits digits.
 const (
-	anyKey    = "key:000000000000"
-	keyDigits = 12
+	anyKey     = "key:000000000000"
+	keyDigits  = 12
+	markDigits = 6 // see template
 )
 
 // keyName returns the key with the given number.
 func keyName(key int) string { return fmt.Sprintf("key:%0*d", keyDigits, key) }
 
-// template is an encoded command that contains anyKey.
+// template is an encoded command, usually with anyKey. Each # in it becomes a digit of the key, from the last one on. So a
+// key's limit, team or address is always the same, and differs from that of most other keys.
 type template struct {
 	text   []byte
 	keyEnd int
+	marks  []int // the places of #, from the last to the first
 }
 
 func newTemplate(command []string) template {
 	text := appendCommand(nil, command)
-	return template{text, bytes.Index(text, []byte(anyKey)) + len(anyKey)}
+	t := template{text: text, keyEnd: bytes.Index(text, []byte(anyKey)) + len(anyKey)}
+	for i, c := range slices.Backward(text) {
+		if c == '#' {
+			t.marks = append(t.marks, i)
+		}
+	}
+	return t
 }
 
 // append appends the command for the key with the given number.
 func (t template) append(b []byte, key int) []byte {
-	end := len(b) + t.keyEnd
 	b = append(b, t.text...)
+	text := b[len(b)-len(t.text):]
+	if t.keyEnd < len(anyKey) {
+		return b // it has no key
+	}
 	for i := 1; i <= keyDigits && key > 0; i, key = i+1, key/10 {
-		b[end-i] = '0' + byte(key%10)
+		text[t.keyEnd-i] = '0' + byte(key%10)
+	}
+	for i, at := range t.marks {
+		text[at] = text[t.keyEnd-1-i%markDigits]
 	}
 	return b
 }

@@ -64,6 +64,7 @@ func suites() []suite {
 		{"clients", "importing records, and RL.CHECK with them", false, million, 1, clientRows(), (*bench).clients},
 		{"proxies", "Envoy's gRPC calls, the JSON API and forward-auth", false, million, 0, nil, (*bench).proxies},
 		{"middleware", "Express and FastAPI, beside express-rate-limit and slowapi", false, 0, 1, middlewareRows(), (*bench).middleware},
+		{"wide", "each command, route, gRPC call and subcommand, on a small and a large input", false, 100_000, 0, wideRows(), (*bench).wide},
 		{"replay", "reading an access log, beside GoAccess", false, million, 3, replayRows(), (*bench).replay},
 	}
 }
@@ -100,6 +101,9 @@ func run(ctx context.Context, args []string, stdout, progress io.Writer) (err er
 	}
 	for _, s := range o.suites {
 		text, failure := b.runSuite(ctx, s)
+		if failure != nil && s.name == "wide" {
+			fmt.Fprint(stdout, text) // the jobs that have succeeded
+		}
 		if failure == nil {
 			failure = b.publish(s.name, text, stdout)
 		}

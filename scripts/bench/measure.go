@@ -74,6 +74,9 @@ func (b *bench) startRow(ctx context.Context, r row) (*target, error) {
 	if err == nil && r.setup != nil {
 		_, err = query(ctx, p.addr, r.setup...)
 	}
+	if err == nil {
+		err = (&deployment{nodes: []*process{p}}).setPolicies(ctx, r.policies)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", r.name(), err)
 	}

@@ -39,7 +39,8 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 	fs.IntVar(&o.rounds, "rounds", 5, "`number` of times that each measurement is repeated")
 	fs.BoolVar(&o.quick, "quick", false, "smoke test with one round, little load and meaningless numbers")
 	fs.IntVar(&o.keyCount, "keys", 0, "`number` of keys, of records in clients, and of lines in replay\n"+
-		"(default: one million, two million for new, ten million for large, 10,000 for rates, gateways and setup;\n"+
+		"(default: one million, two million for new, ten million for large, 10,000 for rates, gateways and setup,\n"+
+		"100,000 for wide;\n"+
 		"in each turn, two million for full and eight million for full-large)")
 	fs.Func("rows", "`regexp` that selects rows by name, such as 'INCR$|RL.ALLOW'", func(v string) (err error) {
 		o.only, err = regexp.Compile(v)

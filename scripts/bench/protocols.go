@@ -41,7 +41,7 @@ func (o order) speak(in *bufio.Reader, out io.Writer) (protocol, error) {
 		return &httpConn{order: o, in: in, out: out}, nil
 	}
 	if o.GRPC {
-		return newGRPCConn(o.Keys, in, out)
+		return newGRPCConn(o, in, out)
 	}
 	o.Want = slices.Repeat(o.Want, max(o.Pipeline, 1))
 	return &respConn{order: o, template: newTemplate(o.Command), in: in, out: out}, nil
@@ -56,9 +56,6 @@ func call(p protocol) error {
 	return err
 }
 
-// anyTeam marks where a command has the name of a team. The last two digits of its key select the team.
-const anyTeam = "team:00"
-
 type respConn struct {
 	order
 	template template
@@ -71,9 +68,6 @@ func (c *respConn) send() error {
 	c.request = c.request[:0]
 	for range max(c.Pipeline, 1) {
 		c.request = c.template.append(c.request, c.Keys[rand.IntN(len(c.Keys))])
-	}
-	if i := bytes.Index(c.request, []byte(anyTeam)); i >= 0 {
-		copy(c.request[i+len(anyTeam)-2:], c.request[c.template.keyEnd-2:c.template.keyEnd])
 	}
 	_, err := c.out.Write(c.request)
 	return err
@@ -93,7 +87,7 @@ func (c *respConn) receive() (outcome, error) {
 // request returns a client's GET request. The client's address is only text in a header.
 func (f front) request(client int) (path string, headers []string) {
 	const page = "/orders?page=2"
-	headers = []string{fmt.Sprintf("X-Forwarded-For: 10.%d.%d.%d", byte(client>>16), byte(client>>8), byte(client))}
+	headers = []string{"X-Forwarded-For: " + address(client)}
 	if f != noProxy {
 		return page, headers
 	}
@@ -128,7 +122,7 @@ func (c *httpConn) receive() (outcome, error) {
 // grpcConn sends Envoy's call ShouldRateLimit. It writes the frames of HTTP/2 itself, because the goroutines
 // and timers of grpc-go would not keep the schedule. The requests are too small to exhaust a window.
 type grpcConn struct {
-	keys    []int
+	order
 	out     *bufio.Writer
 	frames  *http2.Framer
 	encoder *hpack.Encoder
@@ -140,8 +134,8 @@ type grpcConn struct {
 // grpcPrefix is the length of what precedes a message: a flag for compression, and the size.
 const grpcPrefix = 5
 
-func newGRPCConn(keys []int, in io.Reader, out io.Writer) (*grpcConn, error) {
-	c := &grpcConn{keys: keys, out: bufio.NewWriter(out), stream: 1}
+func newGRPCConn(o order, in io.Reader, out io.Writer) (*grpcConn, error) {
+	c := &grpcConn{order: o, out: bufio.NewWriter(out), stream: 1}
 	c.frames = http2.NewFramer(c.out, in)
 	c.encoder = hpack.NewEncoder(&c.headers)
 	_, err := c.out.WriteString(http2.ClientPreface)
@@ -160,7 +154,10 @@ func (c *grpcConn) send() error {
 			return err
 		}
 	}
-	request := ruleCall(c.keys[rand.IntN(len(c.keys))])
+	request := ruleCall(c.Keys[rand.IntN(len(c.Keys))])
+	if c.ThreeDescriptors {
+		addDescriptors(request, rand.IntN(len(c.Keys)))
+	}
 	message, err := proto.MarshalOptions{}.MarshalAppend(make([]byte, grpcPrefix, 64), request)
 	if err != nil {
 		return err
@@ -204,7 +201,8 @@ func expectAllowed(message []byte) error {
 		return err
 	}
 	statuses := reply.GetStatuses()
-	if reply.GetOverallCode() != rls.RateLimitResponse_OK || len(statuses) != 1 || statuses[0].GetCurrentLimit() == nil {
+	unlimited := func(s *rls.RateLimitResponse_DescriptorStatus) bool { return s.GetCurrentLimit() == nil }
+	if reply.GetOverallCode() != rls.RateLimitResponse_OK || len(statuses) == 0 || slices.ContainsFunc(statuses, unlimited) {
 		return fmt.Errorf("no limit allowed a gRPC call: the reply is {%v}", &reply)
 	}
 	return nil

@@ -31,7 +31,9 @@ const (
 )
 
 const (
-	ruleDomain   = `{domain: bench, descriptors: [{key: user, rate_limit: {unit: day, requests_per_unit: 100000}}]}`
+	ruleDomain = `{domain: bench, descriptors: [{key: user, rate_limit: {unit: day, requests_per_unit: 100000}},
+  {key: remote_address, rate_limit: {unit: day, requests_per_unit: 100000}},
+  {key: team, rate_limit: {unit: day, requests_per_unit: 100000}}]}`
 	benchDomains = ruleDomain + "\n---\n{domain: checked, policies: true}"
 )
 
@@ -202,12 +204,22 @@ func ruleCall(client int) *rls.RateLimitRequest {
 	}
 }
 
+// addDescriptors adds a visitor's address and team to a ruleCall.
+func addDescriptors(r *rls.RateLimitRequest, visitor int) {
+	r.Descriptors = append(r.Descriptors, entries("remote_address", address(visitor)), entries("team", strconv.Itoa(visitor%100)))
+}
+
+// address returns the address of a client. It is only text in a request.
+func address(client int) string {
+	return fmt.Sprintf("10.%d.%d.%d", byte(client>>16), byte(client>>8), byte(client))
+}
+
 // policyCall returns what Envoy sends with the example configuration.
 func policyCall(client int) *rls.RateLimitRequest {
 	return &rls.RateLimitRequest{Domain: "checked", Descriptors: []*descriptor.RateLimitDescriptor{
 		entries("method", "GET", "path", "/orders?page=2"),
 		entries("host", "example.com"),
-		entries("remote_address", fmt.Sprintf("10.%d.%d.%d", byte(client>>16), byte(client>>8), byte(client))),
+		entries("remote_address", address(client)),
 		entries("api_key", fmt.Sprintf("key-%028d", client)),
 	}}
 }

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -20,6 +21,7 @@ const (
 	grpcRedis     = "and Redis, gRPC"
 	grpcNodes     = "three nodes, gRPC"
 
+	threeSuffix    = ", three descriptors"
 	prefetchSuffix = ", PREFETCH"
 )
 
@@ -36,7 +38,7 @@ func limited(label string, s stack, policies ...string) row {
 	r := row{software: rlserver, label: label, stack: s, policies: policies}
 	r.command, r.want = []string{"RL.CHECK", anyKey}, wantPolicy("")
 	if slices.Contains(policies, teamPolicy) {
-		r.command = append(r.command, "ATTR", "team", anyTeam)
+		r.command = append(r.command, "ATTR", "team", "team:##")
 	}
 	return r
 }
@@ -62,7 +64,9 @@ func rateRows() []row {
 		limited(withTeam, behindOne, ratePolicy, monthPolicy, teamPolicy),
 		everybody, everybody.prefetched(),
 		{software: ratelimit, label: grpcRedis, stack: stack{nodes: 1, gateways: 1, grpc: true}},
+		{software: ratelimit, label: grpcRedis + threeSuffix, stack: stack{nodes: 1, gateways: 1, grpc: true}},
 		{software: rlserver, label: grpcNodes, stack: stack{nodes: clusterNodes, grpc: true}},
+		{software: rlserver, label: grpcNodes + threeSuffix, stack: stack{nodes: clusterNodes, grpc: true}},
 		limited(idleLabel, stack{nodes: clusterNodes}, ratePolicy),
 	}
 }
@@ -95,7 +99,7 @@ func (b *bench) newRateRun(ctx context.Context, rows []row) (r *rateRun, kept []
 	}
 	for _, row := range rows {
 		if row.software == ratelimit && b.programs[ratelimit] == "" {
-			r.note("The row of %s is left out, because no `--ratelimit` names its program.", ratelimit)
+			r.note("The row \"%s\" is left out, because no `--ratelimit` names its program.", row.name())
 			continue
 		}
 		if row.software == baseline {
@@ -165,6 +169,7 @@ func (r *rateRun) order(t *target) order {
 	return order{
 		Addrs: r.current.addrs, Rate: t.load.rate, GRPC: t.stack.grpc, Front: t.stack.front,
 		Command: t.command, Want: t.want, Keys: rand.Perm(r.keys),
+		ThreeDescriptors: strings.HasSuffix(t.label, threeSuffix),
 	}
 }
 

@@ -70,6 +70,7 @@ func ratioTable(rates []int, targets []*target) string {
 	}{
 		{"CPU with one limit, over twemproxy", sample.cpuPerMillion, oneLimit, twemproxy, threeRedis},
 		{"CPU with gRPC, over envoyproxy/ratelimit", sample.cpuPerMillion, grpcNodes, ratelimit, grpcRedis},
+		{"CPU with three descriptors, over envoyproxy/ratelimit", sample.cpuPerMillion, grpcNodes + threeSuffix, ratelimit, grpcRedis + threeSuffix},
 		{"p99 with gRPC, over envoyproxy/ratelimit", sample.p99, grpcNodes, ratelimit, grpcRedis},
 		{"p50 with a team's limit, over rate and month", sample.p50, withTeam, "", withMonth},
 	} {

@@ -143,7 +143,7 @@ func TestRatesSayWhatIsMissing(t *testing.T) {
 	}
 	for _, want := range []string{
 		`System calls are not counted`,
-		`envoyproxy/ratelimit is left out`,
+		`"envoyproxy/ratelimit and Redis, gRPC" is left out`,
 		`"baseline one node" is left out`,
 		`\| rlserver one node \| [1-9].* \| not counted \|`,
 	} {

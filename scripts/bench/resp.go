@@ -81,7 +81,7 @@ func readBulk(r *bufio.Reader, size string) (reply, error) {
 
 func readArray(r *bufio.Reader, size string) (reply, error) {
 	n, err := strconv.Atoi(size)
-	if err != nil || n > 1<<10 {
+	if err != nil || n > 1<<20 {
 		return reply{}, fmt.Errorf("invalid array length %q", size)
 	}
 	var all reply

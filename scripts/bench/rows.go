@@ -18,22 +18,31 @@ type row struct {
 	want     []string      // how each line of a reply that allows the request begins; with a front, its headers
 	counter  string        // an INFO field whose growth each sample records
 	extra    extraPolicies // in the suite conditions
+	job      job           // in the suite wide
+	policies []string      // the arguments of each RL.POLICY.SET, separated by spaces
 
 	// Only in the suites rates, gateways and setup:
 	stack       stack
-	policies    []string // the arguments of each RL.POLICY.SET, separated by spaces
-	sharedLimit int      // per second, if the only policy has one bucket for everybody
+	sharedLimit int // per second, if the only policy has one bucket for everybody
 }
 
-func (r row) name() string { return string(r.software) + " " + r.label }
+func (r row) name() string {
+	if r.job.text != "" && r.software == rlserver {
+		return r.label
+	}
+	return string(r.software) + " " + r.label
+}
 
 // wantDecision matches the reply of RL.ALLOW and gcra.lua if the request is allowed.
 func wantDecision() []string { return []string{"*5\r", ":1\r", ":", ":", ":", ":"} }
 
-// allow returns a row with a limit of 100 in the given number of seconds. With a window of a day,
-// a bucket needs 14 minutes to regain one unit, so no key is deleted during a suite.
+// anyLimit is between 100 and 199, so a call mostly has another limit than the one before it.
+const anyLimit = "1##"
+
+// allow returns a row with anyLimit in the given number of seconds. With a window of a day,
+// a bucket needs 7 minutes to regain one unit, so no key is deleted during a suite.
 func allow(seconds string) row {
-	return row{software: rlserver, label: "RL.ALLOW", command: []string{"RL.ALLOW", anyKey, "100", seconds}, want: wantDecision()}
+	return row{software: rlserver, label: "RL.ALLOW", command: []string{"RL.ALLOW", anyKey, anyLimit, seconds}, want: wantDecision()}
 }
 
 func check() row {
@@ -41,6 +50,15 @@ func check() row {
 		software: rlserver, label: "RL.CHECK", command: []string{"RL.CHECK", anyKey},
 		setup: []string{"RL.POLICY.SET", "all", "LIMIT", "100", "WINDOW", "1d"},
 		want:  wantPolicy("all\r"),
+	}
+}
+
+// visitorCheck returns a row with what a proxy sends. One policy limits the client, and one its address on that route.
+func visitorCheck() row {
+	return row{
+		software: rlserver, label: "RL.CHECK, two limits", want: wantPolicy(""),
+		command:  []string{"RL.CHECK", anyKey, "ADDRESS", "10.1##.1##.1##", "URI", "GET /api/v1/orders/######?page=2"},
+		policies: []string{"all LIMIT 100 WINDOW 1d", "orders LIMIT 200 WINDOW 1d ENDPOINT /api/v1/orders/* PER address"},
 	}
 }
 
@@ -58,7 +76,7 @@ func incr(s software) row {
 func increx(seconds string) row {
 	return row{
 		software: redis, label: "INCREX", want: []string{"*2\r", ":", ":1\r"},
-		command: []string{"INCREX", anyKey, "BYINT", "1", "UBOUND", "100", "EX", seconds},
+		command: []string{"INCREX", anyKey, "BYINT", "1", "UBOUND", anyLimit, "EX", seconds},
 	}
 }
 
@@ -69,7 +87,7 @@ func lua() row {
 	sum := sha1.Sum([]byte(gcra)) // EVALSHA identifies a script by its SHA-1
 	return row{
 		software: redis, label: "Lua limiter", setup: []string{"SCRIPT", "LOAD", gcra}, want: wantDecision(),
-		command: []string{"EVALSHA", hex.EncodeToString(sum[:]), "1", anyKey, "100", "86400000"},
+		command: []string{"EVALSHA", hex.EncodeToString(sum[:]), "1", anyKey, anyLimit, "86400000"},
 	}
 }
 
@@ -79,18 +97,22 @@ func (r row) withFlags(flags ...string) row {
 	return r
 }
 
-// selectRows returns the rows that --rows matches. With --baseline, each row of rlserver is
-// followed by a copy for the baseline.
+// selectRows returns the rows that --rows matches.
 func (o *options) selectRows(all []row) (rows []row) {
 	for _, r := range all {
-		if !o.only.MatchString(r.name()) {
-			continue
-		}
-		rows = append(rows, r)
-		if r.software == rlserver && o.programs[baseline] != "" {
-			r.software = baseline
-			rows = append(rows, r)
+		if o.only.MatchString(r.name()) {
+			rows = append(rows, o.withBaseline(r)...)
 		}
 	}
 	return rows
+}
+
+// withBaseline returns r. With --baseline, a row of rlserver is followed by a copy for the baseline.
+func (o *options) withBaseline(r row) []row {
+	if r.software != rlserver || o.programs[baseline] == "" {
+		return []row{r}
+	}
+	other := r
+	other.software = baseline
+	return []row{r, other}
 }

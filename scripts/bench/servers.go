@@ -144,14 +144,14 @@ func (b *bench) setVersion(s software, version string) {
 const anyAddr = "ADDR"
 
 // start starts rlserver with its defaults, or Redis or Valkey without persistence. flags override
-// these settings, and a free address replaces anyAddr among them. The server runs until stop or stopAll is called.
+// these settings, and a free address replaces each anyAddr among them. The server runs until stop or stopAll is called.
 func (b *bench) start(ctx context.Context, s software, flags ...string) (*process, error) {
 	adminAddr, err := b.spareAddr()
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.Index(flags, anyAddr); i >= 0 {
-		flags = slices.Clone(flags)
+	flags = slices.Clone(flags)
+	for i := slices.Index(flags, anyAddr); i >= 0; i = slices.Index(flags, anyAddr) {
 		if flags[i], err = b.spareAddr(); err != nil {
 			return nil, err
 		}
