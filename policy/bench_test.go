@@ -127,3 +127,27 @@ func BenchmarkRanges(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkExplain explains requests that none of many similar policies matches.
+func BenchmarkExplain(b *testing.B) {
+	for _, words := range []string{
+		"ENDPOINT /api/v1/thing-%d/*", "ENDPOINT /api/v1/thing-%d TIER pro", "ENDPOINT /api/v1/thing-%d/* PER team",
+		"CLIENT c%d", "TIER plan-%d", "ATTR team t%d",
+	} {
+		for _, n := range []int{10, 2000} {
+			texts := []string{"all"}
+			for i := range n - 1 {
+				texts = append(texts, fmt.Sprintf("p%d "+words, i, i))
+			}
+			v := viewOf(b, texts...)
+			for _, endpoint := range []string{"", "GET /api/v1/orders/1"} {
+				b.Run(fmt.Sprintf("%s/endpoint=%t/policies=%d", words, endpoint != "", n), func(b *testing.B) {
+					req := request("endpoint=" + endpoint)
+					for b.Loop() {
+						v.Explain(req)
+					}
+				})
+			}
+		}
+	}
+}

@@ -62,20 +62,35 @@ func (v *View) ClientRules(req *Request) (all []ClientRule) {
 // combinationsFor yields the combinations whose CLIENT the request of p meets, or that have none.
 func (v *View) combinationsFor(p *lookup) iter.Seq[*combination] {
 	return func(yield func(*combination) bool) {
-		client := condition{field: attrClient, text: string(p.Client), network: p.network(attrClient)}
-		if client.network.IsValid() {
-			client.form = rangeForm
+		for c := range v.combinationsOf(slices.Insert(p.audiences(), 1, nil)...) {
+			if meets := c.client() == nil || c.client().matches(p); meets && !yield(c) {
+				return
+			}
 		}
-		firstRange := condition{field: attrClient, form: rangeForm}
+	}
+}
+
+// audiences returns the arguments of combinationsOf for the client of p, and for all ranges of clients.
+func (p *lookup) audiences() []*condition {
+	client := &condition{field: attrClient, text: string(p.Client), network: p.network(attrClient)}
+	if client.network.IsValid() {
+		client.form = rangeForm
+	}
+	return []*condition{client, {field: attrClient, form: rangeForm}}
+}
+
+// combinationsOf yields the combinations with each of these conditions on the client. nil stands for those without one.
+func (v *View) combinationsOf(audiences ...*condition) iter.Seq[*combination] {
+	return func(yield func(*combination) bool) {
 		more := true
-		for _, audience := range []*condition{&client, nil, &firstRange} {
+		for _, audience := range audiences {
 			for _, scope := range v.scopes() {
 				from := pivot(scope, audience)
 				combinationsIn(v.orders.byClient).Ascend(from, func(c *combination) bool {
 					if compareClients(from, c) != 0 {
 						return false
 					}
-					more = c.client() != nil && !c.client().matches(p) || yield(c)
+					more = yield(c)
 					return more
 				})
 				if !more {

@@ -133,7 +133,10 @@ func (x *condition) contains(network netip.Prefix) bool {
 
 // matches reports whether the request of p meets one of the conditions. It tries each.
 func (l conditionList) matches(p *lookup) bool {
-	network := p.network(l[0].field)
+	var network netip.Prefix
+	if l[0].endpoint == nil { // to parse an endpoint as an address would cost more than to match it
+		network = p.network(l[0].field)
+	}
 	for i := range l {
 		if x := &l[i]; x.form == rangeForm && x.contains(network) || x.form != rangeForm && x.matches(p) {
 			return true

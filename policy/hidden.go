@@ -100,19 +100,25 @@ func (v *View) takeovers(p *lookup, matching map[string][]*combination) map[*Rul
 	for scope, all := range matching {
 		applying[scope] = appendApplying(nil, best(all, Enforce))
 	}
-	rivals, examined := map[*Rule][]*combination{}, 0
-	for c := range v.combinationsFor(p) {
-		if examined++; examined > maxNearScanned {
+	rivals := map[*Rule][]*combination{}
+	search := func(list ...*combination) {
+		if !list[0].mayLack(p) {
+			return
+		}
+		for _, other := range applying[list[0].rule.Scope] {
+			rivals[other.rule] = appendRivals(rivals[other.rule], list, other, p)
+		}
+	}
+	for _, list := range v.survey().rivals {
+		search(list...)
+	}
+	examined := 0
+	for c := range v.combinationsOf(p.audiences()...) {
+		if examined++; examined > maxSurveyed {
 			break
 		}
-		r := c.rule
-		if c.role != roleLimit || r.queryAttrs != nil || r.Expired(p.Now) || c.leftOut(p) == nil {
-			continue
-		}
-		for _, other := range applying[r.Scope] {
-			if other.rule != r && c.replaces(other) {
-				rivals[other.rule] = append(rivals[other.rule], c)
-			}
+		if c.client().matches(p) {
+			search(c)
 		}
 	}
 	all := map[*Rule][]NearMiss{}
@@ -129,6 +135,34 @@ func (v *View) takeovers(p *lookup, matching map[string][]*combination) map[*Rul
 		}
 	}
 	return all
+}
+
+// appendRivals appends a combination for each of the first ten policies in list that would replace other.
+func appendRivals(all, list []*combination, other *combination, p *lookup) []*combination {
+	var found []*Rule
+	for _, c := range list {
+		if c.endpoint != nil && len(p.Endpoint) > 0 && !p.matchesEndpoint(c.endpoint) {
+			continue // leftOut finds that too, but more slowly
+		}
+		r := c.rule
+		isRival := c.role == roleLimit && r != other.rule && r.queryAttrs == nil && !r.Expired(p.Now)
+		if !isRival || !c.replaces(other) || slices.Contains(found, r) || c.leftOut(p) == nil {
+			continue
+		}
+		if all, found = append(all, c), append(found, r); len(found) == maxNear {
+			break
+		}
+	}
+	return all
+}
+
+// mayLack reports whether c has a condition or a PER for an attribute that the request of p does not have.
+func (c *combination) mayLack(p *lookup) bool {
+	lacks := func(name string) bool {
+		_, has := p.attr(name)
+		return !has
+	}
+	return slices.ContainsFunc(c.rule.Per, lacks) || slices.ContainsFunc(c.conditions, func(x *condition) bool { return lacks(x.field) })
 }
 
 // leftOut names what the request of p would need to match c. It returns nil if the request has a value that fails c.

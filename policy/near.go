@@ -11,56 +11,58 @@ type NearMiss struct {
 	Missed string // the condition that the request fails, such as `TIER gold`
 }
 
-const (
-	maxNear        = 10     // near misses reported per scope
-	maxNearScanned = 10_000 // policies examined for near misses, in name order
-)
+// maxNear is the most near misses that are reported for a scope.
+const maxNear = 10
 
 // nearMisses returns, by scope, the policies that match the request in all but one attribute, except
 // those that apply loosely. Policies for other endpoints or clients come last, because they are numerous
 // and rarely a mistake.
 func (v *View) nearMisses(p *lookup, loose []Explanation) map[string][]NearMiss {
-	near, unlikely := map[string][]NearMiss{}, [...]map[string][]NearMiss{{}, {}}
-	seen := 0
-	for r := range v.From("") {
-		if seen++; seen > maxNearScanned {
-			break
-		}
-		scope := r.homeScope()
-		if clients := r.list(attrClient); clients != nil && len(unlikely[1][scope]) == maxNear && !clients.matches(p) {
-			// The scope already has enough near misses for other clients, so skip the comparison. This
-			// saves time, because most policies in a large set are for other clients.
-			continue
-		}
-		attr, n := r.misses(p)
-		applies := func(e Explanation) bool { return e.Rule == r || e.Shadow == r }
-		if n != 1 || r.Mode == Off || r.HasPrice || r.Expired(p.Now) || slices.ContainsFunc(loose, applies) {
-			continue
-		}
-		target := near
-		switch attr {
-		case attrEndpoint:
-			target = unlikely[0]
-		case attrClient:
-			target = unlikely[1]
-		}
-		if all := target[scope]; len(all) < maxNear {
-			target[scope] = append(all, NearMiss{r, r.conditionText(attr)})
-		}
+	var all []miss
+	for _, f := range v.survey().families {
+		all = f.appendMisses(all, p, loose)
 	}
-	for _, more := range unlikely {
-		for scope, all := range more {
-			near[scope] = append(near[scope], all[:min(len(all), maxNear-len(near[scope]))]...)
+	order := []string{attrEndpoint, attrClient}
+	slices.SortFunc(all, func(a, b miss) int {
+		return cmp.Or(cmp.Compare(slices.Index(order, a.attr), slices.Index(order, b.attr)), cmp.Compare(a.rule.Name, b.rule.Name))
+	})
+	near := map[string][]NearMiss{}
+	for _, m := range all {
+		if scope := m.rule.homeScope(); len(near[scope]) < maxNear {
+			near[scope] = append(near[scope], NearMiss{m.rule, m.rule.conditionText(m.attr)})
 		}
 	}
 	return near
 }
 
+// miss is a policy, and the only attribute in which a request fails it.
+type miss struct {
+	rule *Rule
+	attr string
+}
+
+// appendMisses appends the family's first ten near misses, which all have the same attribute.
+func (f *family) appendMisses(all []miss, p *lookup, loose []Explanation) []miss {
+	_, common := f.rules[0].misses(p, f.field)
+	enough := len(all) + maxNear
+	for i := 0; common <= 1 && i < len(f.rules) && len(all) < enough; i++ {
+		if common == 1 && f.field != "" && !f.lists[i].matches(p) {
+			continue
+		}
+		r := f.rules[i]
+		applies := func(e Explanation) bool { return e.Rule == r || e.Shadow == r }
+		if attr, n := r.misses(p, ""); n == 1 && !r.Expired(p.Now) && !slices.ContainsFunc(loose, applies) {
+			all = append(all, miss{r, attr})
+		}
+	}
+	return all
+}
+
 // misses returns the name of the last attribute in which the request fails the rule, and the
-// number of such attributes.
-func (r *Rule) misses(p *lookup) (attr string, n int) {
+// number of such attributes. It leaves out the attribute ignored.
+func (r *Rule) misses(p *lookup, ignored string) (attr string, n int) {
 	check := func(name string, matched bool) {
-		if !matched && name != attr {
+		if !matched && name != attr && name != ignored {
 			attr, n = name, n+1
 		}
 	}

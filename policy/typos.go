@@ -48,20 +48,15 @@ func (r *Rule) findTypos() (all []Warning) {
 }
 
 // typosFor returns, by scope, the typo warnings of policies that might match the request if they were
-// corrected. It examines at most 10,000 policies (maxNearScanned), and adds no more policies to a
-// scope that has 10 warnings (maxNear).
+// corrected. It adds no more policies to a scope that has 10 warnings (maxNear).
 func (v *View) typosFor(p *lookup) map[string][]Warning {
 	all := map[string][]Warning{}
-	seen := 0
-	for r := range v.From("") {
-		if seen++; seen > maxNearScanned {
-			break
-		}
+	for _, r := range v.survey().withTypos {
 		scope := r.homeScope()
-		if r.typos == nil || r.Mode == Off || len(all[scope]) >= maxNear {
+		if len(all[scope]) >= maxNear {
 			continue
 		}
-		if _, n := r.misses(p); n > 0 && n <= len(r.typos) {
+		if _, n := r.misses(p, ""); n > 0 && n <= len(r.typos) {
 			all[scope] = append(all[scope], r.typos...)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tidwall/btree"
 
@@ -47,6 +48,8 @@ type View struct {
 	billed billedQuotas
 	undos  *undoList
 	plans  sync.Map // the results of plansOfKey
+
+	surveyed atomic.Pointer[survey] // nil until Explain needs it
 }
 
 // Pick holds a policy that applies to a request, and a shadow policy of the same scope.

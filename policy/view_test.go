@@ -165,7 +165,7 @@ func compareWithScan(t *rapid.T, v *View, all map[string]*Rule, req *Request) {
 		if !all[r.Name].Equal(&r.Policy) || v.Get(r.Name) != r {
 			t.Fatalf("%s differs from the stored rule", r.Name)
 		}
-		if attr, n := r.misses(p); (n == 0) != naiveMatchesAny(r, req) {
+		if attr, n := r.misses(p, ""); (n == 0) != naiveMatchesAny(r, req) {
 			t.Fatalf("%+v misses %+v for %d attributes, %s", req, r.Policy, n, attr)
 		}
 		names = append(names, r.Name)
