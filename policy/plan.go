@@ -112,7 +112,11 @@ func (v *View) CurrentPlan(bucket []byte, last Plan, end, now int64) Plan {
 	}
 	isKnown := last.Name != "" && last.Awaits <= v.newest // so a missing policy was deleted
 	var rule *Rule
-	switch selected := plans.Selected(&about, bucket); {
+	selected := []*Rule{former}
+	if former == nil || plans.Count > 1 {
+		selected = plans.Selected(&about, bucket)
+	}
+	switch {
 	case slices.Contains(selected, former):
 		rule = former
 	case former != nil && last.Sent && former.lacksValue(&about) && v.UnmetCondition(former, string(about.Client)) == "":

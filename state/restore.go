@@ -1,5 +1,10 @@
 package state
 
+import (
+	"github.com/rlserver/rlserver/internal/account"
+	"github.com/rlserver/rlserver/limit"
+)
+
 // RestoreOptions says how Restore treats a bucket of a backup.
 type RestoreOptions struct {
 	Force  bool // the backup's copy also replaces a bucket that has less left
@@ -33,7 +38,26 @@ func (s *Store) Restore(slot uint16, r Record, now int64, o RestoreOptions) (out
 	at.slot.lockFor(nil)
 	defer at.slot.mu.Unlock()
 	s.followUndo(&at, 0, now)
-	a := s.load(new(s.locateLimit(&at, &r.Spec, now)), now)
+	at = s.locateLimit(&at, &r.Spec, now)
+	if s.isPlainAndNew(&at, &r, now) && !o.DryRun && s.memory.excess()+r.mostBytes() <= 0 {
+		s.write(&at, &account.Count{Spec: r.Spec, Bucket: r.Bucket, Written: now, Arrived: true})
+		return RestoreAdded, nil
+	}
+	return s.restoreAccount(&at, &r, now, o)
+}
+
+// isPlainAndNew reports whether r is a used token bucket of which the store knows nothing. Its account would only
+// store it, at twice the cost.
+func (s *Store) isPlainAndNew(at *address, r *Record, now int64) bool {
+	isPlain := r.Spec.Algorithm == limit.TokenBucket && !r.Strict && r.Bases == nil && !needsRare(&r.Bucket)
+	if !isPlain || at.slot.gaps != nil || limit.FullIn(r.Spec, &r.Bucket, now) == 0 || at.slot.find(at) != nil {
+		return false
+	}
+	return at.kind.ofKey() || at.kind == bucketKind && s.view().Detours(at.key, 0, now) == nil
+}
+
+func (s *Store) restoreAccount(at *address, r *Record, now int64, o RestoreOptions) (_ RestoreOutcome, err error) {
+	a := s.load(at, now)
 	result := a.Restore(r.count(), o.Force)
 	switch {
 	case o.DryRun:

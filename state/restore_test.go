@@ -150,3 +150,27 @@ func TestRestoreEvictsNothing(t *testing.T) {
 	}
 	checkStore(t, s)
 }
+
+func TestRestoreOfANewBucketAgreesWithItsAccount(t *testing.T) {
+	for algorithm := range limit.Concurrency {
+		for _, age := range []int64{0, day, 400 * day} {
+			spec := limit.Spec{Algorithm: algorithm, Limit: 100, Window: 300 * day, Burst: 100}
+			for _, r := range []Record{{Key: []byte("k")}, {Key: ask("k", spec).Key, Policy: true}, {Key: []byte("k"), Strict: true}} {
+				r.Spec = spec
+				limit.Decide(spec, spec, &r.Bucket, start, take(50))
+				slot, now := Slot(r.Key), start+age
+				short, plain := newStore(t, collect(ForDisk)), newStore(t)
+				got, err1 := short.Restore(slot, r, now, RestoreOptions{})
+				want, err2 := plain.restoreAccount(new(plain.locateRecord(slot, &r)), &r, now, RestoreOptions{})
+				if err := errors.Join(err1, err2); err != nil || got != want {
+					t.Fatalf("%+v after %d ns: outcome %d, want %d (%v)", r, age, got, want, err)
+				}
+				checkStore(t, short)
+				sameContent(t, "the shortcut", short, plain, []uint16{slot}, now)
+				mirror := newStore(t)
+				replicate(short, mirror, ForDisk, now)
+				sameContent(t, "the journal", mirror, plain, []uint16{slot}, now)
+			}
+		}
+	}
+}

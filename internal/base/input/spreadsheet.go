@@ -48,7 +48,7 @@ func CSVRow(cells ...string) string {
 		if i > 0 {
 			row.WriteByte(',')
 		}
-		if strings.ContainsAny(cell, ",\"\r\n :"+otherSeparators) && needsQuotes.MatchString(cell) {
+		if mayNeedQuotes(cell) && needsQuotes.MatchString(cell) {
 			if i > 0 {
 				cell = innerFormula.ReplaceAllString(cell, "$1'$2")
 			}
@@ -58,6 +58,16 @@ func CSVRow(cells ...string) string {
 	}
 	row.WriteByte('\n')
 	return row.String()
+}
+
+// mayNeedQuotes spares most cells the regular expression, also times and names such as user:42.
+func mayNeedQuotes(cell string) bool {
+	const always = ",\"\r\n" + otherSeparators
+	i := strings.IndexAny(cell, " :"+always)
+	return i >= 0 && strings.ContainsFunc(cell[i:], func(c rune) bool {
+		isPlain := c >= '0' && c <= ':' || c >= 'A' && c <= 'z'
+		return !isPlain && strings.ContainsRune(always+formulaStarts, c)
+	})
 }
 
 // CellText returns the text of a CSV cell without the spaces around it, and "" for a database's NULL. It

@@ -47,7 +47,10 @@ func (p *plans) readingOf(scanned *policy.Ask) reading {
 	var hasRecord bool
 	p.about, hasRecord = p.view.RequestOf(scanned.Key, p.now)
 	about := &p.about
-	candidates := p.Selected(about, scanned.Key)
+	var candidates []*policy.Rule
+	if hasRecord || p.Count > 1 {
+		candidates = p.Selected(about, scanned.Key)
+	}
 	byRecord := hasRecord && len(candidates) > 0
 	if !byRecord {
 		candidates = append(candidates, p.General...)
