@@ -27,8 +27,8 @@ const (
 	jobTime = 100 * time.Millisecond
 	// growth is how many times the large input is larger than the small one.
 	growth = 10
-	// plainJob is the unit of the list.
-	plainJob = "RL.ALLOW $KEY 1000000 30d"
+	// plainJob is the unit of the list. Its bucket needs 43 minutes to regain a unit, so none is deleted during the suite.
+	plainJob = "RL.ALLOW $KEY 10000 300d"
 )
 
 // job is a line of wide.txt.

@@ -27,7 +27,7 @@ func (in input) counts() map[string]int {
 }
 
 const widePolicies = `policies:
-  - {name: rate, limit: 1000000, window: 300d, per: [client]}
+  - {name: rate, limit: 10000, window: 300d}
   - {name: month, limit: 1000000, window: 1mo, algo: fixed-window, scope: month}
 `
 
@@ -36,7 +36,7 @@ func (b *bench) writeInput(ctx context.Context, clients int) (in input, err erro
 	policies := []byte(widePolicies)
 	domains := []byte(benchDomains + "\n---\ndomain: routes\ndescriptors:\n")
 	for i := range in.policies() - 2 {
-		policies = fmt.Appendf(policies, "  - {name: thing-%d, endpoint: GET /api/v1/thing-%[1]d/*, limit: 1000000, window: 1h}\n", i)
+		policies = fmt.Appendf(policies, "  - {name: thing-%d, endpoint: GET /api/v1/thing-%[1]d/*, limit: 10000, window: 1h}\n", i)
 		domains = fmt.Appendf(domains, "  - {key: path, value: /thing-%d, rate_limit: {unit: hour, requests_per_unit: 100}}\n", i)
 	}
 	var log bytes.Buffer
