@@ -12,15 +12,19 @@ import (
 )
 
 // BenchmarkDecisions measures decisions over 1,000,000 keys or clients, from request bytes to reply
-// bytes but without a socket. One operation is one decision.
+// bytes but without a socket. One operation is one decision. In a command, # is a digit of the key, and _ a space.
 func BenchmarkDecisions(b *testing.B) {
 	const check = "RL.CHECK key:%012d ENDPOINT /api/v1/auth/login"
 	everybody := "RL.POLICY.SET everybody LIMIT 100 WINDOW 1d"
+	twoLimits := []string{everybody, "RL.POLICY.SET orders LIMIT 100000 WINDOW 1d ENDPOINT /api/v1/orders/* PER address"}
 	for _, row := range []struct {
 		name, command string
 		policies      []string
 	}{
 		{"allow", "RL.ALLOW key:%012d 100 1d", nil},
+		{"changing limits", "RL.ALLOW key:%012d 1## 1d", nil},
+		{"visitor", "RL.CHECK key:%012d ADDRESS 10.1##.1##.1## URI GET_/api/v1/orders/######?page=2", twoLimits},
+		{"escapes", "RL.CHECK key:%012d ADDRESS 10.1##.1##.1## URI GET_/API/v1/%%4Frders/caf%%C3%%A9%%20######?page=2", twoLimits},
 		{"check", check, []string{everybody}},
 		{"three scopes", check, []string{
 			everybody, "RL.POLICY.SET logins LIMIT 100 WINDOW 1d ENDPOINT /api/v1/auth/login SCOPE logins",
@@ -48,18 +52,25 @@ func benchDecisions(b *testing.B, command string, policies []string, depth int) 
 	w.mustSet(b, policies...)
 	s, random := w.session, rand.New(rand.NewPCG(3, 4))
 	send := func(batch []byte, n int) {
-		s.Received(copy(s.Buffer(), batch))
-		for s.Incomplete() && s.Process(w.now) == resp.StatusFlush {
+		for len(batch) > 0 {
+			copied := copy(s.Buffer(), batch)
+			s.Received(copied)
+			for batch = batch[copied:]; s.Incomplete() && s.Process(w.now) == resp.StatusFlush; {
+				s.Sent(len(s.Output()))
+			}
 			s.Sent(len(s.Output()))
 		}
-		s.Sent(len(s.Output()))
 		w.now += int64(n)
 	}
 	frame := func(batch []byte, key int) []byte {
-		words := strings.Fields(fmt.Sprintf(command, key))
+		text := fmt.Sprintf(command, key)
+		for _, digit := range strings.Repeat(fmt.Sprintf("%02d%04d", key%100, key/100), 2) {
+			text = strings.Replace(text, "#", string(digit), 1)
+		}
+		words := strings.Fields(text)
 		batch = fmt.Appendf(batch, "*%d\r\n", len(words))
 		for _, word := range words {
-			batch = fmt.Appendf(batch, "$%d\r\n%s\r\n", len(word), word)
+			batch = fmt.Appendf(batch, "$%d\r\n%s\r\n", len(word), strings.ReplaceAll(word, "_", " "))
 		}
 		return batch
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/internal/request/label"
 )
@@ -18,9 +19,11 @@ const secretMark = "\x00secret\x00"
 // Labeled returns the key of a bucket of a policy or an Envoy domain with labels in place of its secrets. These are
 // the marked values, and what label.Replace finds. Without a secret, it returns key itself.
 func Labeled(key []byte, slot uint16) []byte {
-	// Most keys have only a client. This saves 5 % of the instructions of their checks.
+	// Most keys have only a client or an address. This saves 5 % of the instructions of their checks.
 	r := wire.NewReader(key)
-	if len(r.Bytes()) > 0 && bytes.HasPrefix(r.Rest(), []byte("\x01\x06"+attrClient)) && !HasMarks(key) {
+	isPolicy, per := len(r.Bytes()) > 0, r.Rest()
+	isUsual := bytes.HasPrefix(per, []byte("\x01\x06"+attrClient)) || bytes.HasPrefix(per, []byte("\x01\x07"+address.Attr))
+	if isPolicy && isUsual && !HasMarks(key) {
 		return key
 	}
 	return replaceValues(key, func(name, value []byte) []byte {

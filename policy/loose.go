@@ -98,6 +98,9 @@ func (r *Rule) hasFolded() bool {
 
 // addLoosePicks is like resolveLoosely, but leaves no two picks with the same bucket.
 func (v *View) addLoosePicks(p *lookup, picks []Pick, first int) []Pick {
+	if v.folded == 0 && len(p.SentPaths) == 0 && urlpath.IsFolded(p.path) { // saves the usual path 5 % of its check
+		return picks
+	}
 	end := len(picks)
 	if picks = v.resolveLoosely(*p, picks, first); len(picks) == end {
 		return picks
@@ -169,6 +172,13 @@ func (v *View) matchingLoosely(req *Request) (all []*combination) {
 	return all
 }
 
+// CountsByEndpoint reports whether PER or FAIR has the endpoint. path.N does not count, because it reads all forms
+// of the path itself.
+func (r *Rule) CountsByEndpoint() bool {
+	isEndpoint := func(name string) bool { return builtinName(name) == attrEndpoint }
+	return slices.ContainsFunc(r.Per, isEndpoint) || slices.ContainsFunc(r.Fair, isEndpoint)
+}
+
 // AppendLooseEndpoint appends to dst the endpoint that selects the rule's bucket if the rule is in a
 // Loose pick of req. Literal text gets the pattern's spelling. What matches a wildcard keeps its case,
 // because it is often an ID.
@@ -178,11 +188,6 @@ func (r *Rule) AppendLooseEndpoint(dst []byte, req *Request) []byte {
 		dst = append(append(dst, method...), ' ')
 	}
 	list := r.list(attrEndpoint)
-	isEndpoint := func(name string) bool { return builtinName(name) == attrEndpoint }
-	byEndpoint := slices.ContainsFunc(r.Per, isEndpoint) || slices.ContainsFunc(r.Fair, isEndpoint)
-	if (len(list) > 1 || r.perTarget != nil) && !byEndpoint {
-		return append(dst, path...) // saves a search of the list; path.N reads all forms of the path itself
-	}
 	filled, found := list.appendMatch(dst, method, req)
 	for i := 0; !found && i < len(req.Aliases); i++ {
 		filled, found = list.appendMatch(dst, method, req.as(&req.Aliases[i]))

@@ -38,6 +38,12 @@ func (q *Request) attr(name string) (value []byte, has bool) {
 	return nil, false
 }
 
+// Attr returns the value of an attribute, or nil if the request lacks it.
+func (q *Request) Attr(name string) []byte {
+	value, _ := q.attr(name)
+	return value
+}
+
 // StandIn returns the attribute that name means in a request without an attribute of that name: client for user,
 // address for ip, and otherwise "". A bucket's key has the value under name either way, and so keeps its slot.
 // The client stands in only in PER and FAIR, because ATTR user * selects those who have logged in.

@@ -34,6 +34,16 @@ func (a *parsedAhead) reset() {
 	a.commands, a.next = a.commands[:0], 0
 }
 
+// Ahead yields the words of the pipelined commands that will run next. Call it only in Foresee, where it yields
+// nothing for a Group.
+func (s *Session) Ahead(yield func(args [][]byte) bool) {
+	for _, c := range s.ahead.commands[s.ahead.next:] {
+		if !yield(c.args) {
+			return
+		}
+	}
+}
+
 // takeParsed returns the next command that was parsed ahead. It returns nil if the session's framer
 // must handle the command: the client is unauthenticated, or the command is incomplete, inline or
 // malformed.

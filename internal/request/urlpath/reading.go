@@ -70,16 +70,29 @@ func softSlash(path []byte) int {
 
 // Distinct returns how many of the readings, from the first, are needed for a result of Decode.
 func Distinct(path []byte) Reading {
-	if bytes.ContainsAny(path, `;\`) || bytes.Contains(path, []byte("%2F")) {
+	if bytes.IndexByte(path, ';') >= 0 || bytes.IndexByte(path, '\\') >= 0 || bytes.Contains(path, []byte("%2F")) {
 		return Readings
 	}
 	return 1
 }
 
+// IsFolded reports whether each reading leaves a result of Decode as it is, and it has no capitals.
+func IsFolded(path []byte) bool {
+	previous := byte(0)
+	for _, c := range path {
+		isCapital, isEmptySegment := c >= 'A' && c <= 'Z', c == '/' && previous == '/'
+		if isCapital || isEmptySegment || c == ';' || c == '\\' { // %2F has a capital
+			return false
+		}
+		previous = c
+	}
+	return previous != '/'
+}
+
 // checkDots refuses a result of pathOf if applications may resolve its dot segments otherwise than
 // Endpoint does. No reading of the endpoint would then be the path that they serve.
 func checkDots(method, escaped string) *Error {
-	if strings.IndexByte(escaped, '.') < 0 && strings.IndexByte(escaped, '%') < 0 {
+	if !mayHaveDots(escaped) {
 		return nil
 	}
 	unclear := false // whether there was a segment that some applications count as none or several
@@ -104,6 +117,14 @@ func checkDots(method, escaped string) *Error {
 	return nil
 }
 
+// mayHaveDots is false if no reading can find a dot segment in a path, escaped or not. It is false for /app.js.
+func mayHaveDots(path string) bool {
+	if strings.Contains(path, "%") {
+		return strings.Contains(path, ".") || strings.Contains(path, "%2e") || strings.Contains(path, "%2E")
+	}
+	return strings.HasPrefix(path, ".") || strings.Contains(path, "/.") || strings.Contains(path, `\.`)
+}
+
 // hidesDots reports whether a reading finds a dot segment within a decoded segment.
 func hidesDots(segment string) bool {
 	for part := range strings.SplitSeq(strings.ReplaceAll(segment, "%2F", `\`), `\`) {
@@ -120,7 +141,7 @@ func Unclean(path string) bool {
 	if strings.Contains(path, "//") {
 		return true
 	}
-	if !strings.ContainsAny(path, ".%") {
+	if !mayHaveDots(path) {
 		return false
 	}
 	for segment := range strings.SplitSeq(path, "/") {

@@ -3,6 +3,7 @@
 package urlpath
 
 import (
+	"encoding/hex"
 	"net/url"
 	"path"
 	"strings"
@@ -14,12 +15,18 @@ type Error struct {
 	Text    string // the target without its query, or the segment with the problem
 }
 
+// cutPath returns what precedes the query and the fragment of a request target, and a fragment that precedes the query.
+func cutPath(target string) (before, fragment string) {
+	before, _, _ = strings.Cut(target, "?")
+	if i := strings.IndexByte(before, '#'); i >= 0 {
+		return before[:i], before[i:]
+	}
+	return before, ""
+}
+
 // pathOf returns the escaped path of a request target, which may be a whole URL.
 func pathOf(target string) (string, *Error) {
-	escaped := target
-	if end := strings.IndexAny(escaped, "?#"); end >= 0 {
-		escaped = escaped[:end]
-	}
+	escaped, _ := cutPath(target)
 	if !strings.HasPrefix(escaped, "/") && escaped != "*" {
 		scheme, rest, isURL := strings.Cut(escaped, "://")
 		if !isURL || scheme == "" || strings.ContainsFunc(strings.ToLower(scheme), outsideToken) {
@@ -28,7 +35,7 @@ func pathOf(target string) (string, *Error) {
 		_, rest, _ = strings.Cut(rest, "/")
 		escaped = "/" + rest
 	}
-	if !strings.Contains(escaped, "%") {
+	if !strings.Contains(escaped, "%") || hasOnlyGoodEscapes(escaped) && !mayHaveDots(escaped) {
 		return escaped, nil
 	}
 	for segment := range strings.SplitSeq(escaped, "/") {
@@ -75,10 +82,7 @@ func Normalize(method, target string, loose bool) (Target, *Error) {
 		return Target{}, bad
 	}
 	// Some applications take a # and what follows for a part of the path.
-	var fragment string
-	if i := strings.IndexAny(target, "?#"); i >= 0 {
-		fragment, _, _ = strings.Cut(target[i:], "?")
-	}
+	_, fragment := cutPath(target)
 	t := Target{Endpoint: endpointOf(method, escaped), Unclean: Unclean(escaped) || fragment != ""}
 	_, normal, _ := strings.Cut(t.Endpoint, " ")
 	if loose && escaped != "*" && (t.Unclean || trimSegments(normal) != normal) {
@@ -125,7 +129,9 @@ func endpointOf(method, escaped string) string {
 	if escaped == "" { // a URL without a path, such as http://example.com
 		escaped = "/"
 	}
-	if clean := path.Clean(escaped); method != connect && strings.HasPrefix(escaped, "/") && clean != escaped {
+	mayChange := strings.Contains(escaped, "//") || strings.Contains(escaped, "/.")
+	if mayChange && method != connect && strings.HasPrefix(escaped, "/") {
+		clean := path.Clean(escaped)
 		if strings.HasSuffix(escaped, "/") && clean != "/" {
 			clean += "/"
 		}
@@ -140,13 +146,50 @@ func Decode(escaped string) string {
 	if !strings.Contains(escaped, "%") {
 		return escaped
 	}
-	segments := strings.Split(escaped, "/")
-	for i, segment := range segments {
-		if text, err := url.PathUnescape(segment); err == nil {
+	decoded := make([]byte, 0, len(escaped))
+	for segment := range strings.SplitAfterSeq(escaped, "/") {
+		if !hasOnlyGoodEscapes(segment) {
+			decoded = append(decoded, segment...)
+			continue
+		}
+		for i := 0; i < len(segment); i++ {
+			c, isEscape := escapeAt(segment, i)
+			if isEscape {
+				i += 2
+			}
 			// Keep delimiters escaped, so that decoding cannot split a segment or end the path.
-			text = strings.ReplaceAll(text, "%", "%25")
-			segments[i] = strings.ReplaceAll(strings.ReplaceAll(text, "/", "%2F"), "?", "%3F")
+			if c == '?' || isEscape && (c == '%' || c == '/') {
+				decoded = append(decoded, '%', hexDigits[c>>4], hexDigits[c&15])
+			} else {
+				decoded = append(decoded, c)
+			}
 		}
 	}
-	return strings.Join(segments, "/")
+	return string(decoded)
+}
+
+const hexDigits = "0123456789ABCDEF"
+
+// escapeAt returns the byte that the escape at text[i] stands for, or else text[i] itself.
+func escapeAt(text string, i int) (c byte, isEscape bool) {
+	if text[i] != '%' || i+2 >= len(text) {
+		return text[i], false
+	}
+	var decoded [1]byte
+	if _, err := hex.Decode(decoded[:], []byte{text[i+1], text[i+2]}); err != nil {
+		return '%', false
+	}
+	return decoded[0], true
+}
+
+func hasOnlyGoodEscapes(text string) bool {
+	for i := range len(text) {
+		if text[i] != '%' {
+			continue
+		}
+		if _, isEscape := escapeAt(text, i); !isEscape {
+			return false
+		}
+	}
+	return true
 }
