@@ -423,9 +423,6 @@ func TestGrantThatTheOwnerLearnsLateCountsOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, namesNoPolicy := range []bool{false, true} {
-				if namesNoPolicy && name == "a fallback" { // nothing tells its limit from one that was lowered meanwhile
-					continue
-				}
 				o, sender := newOwner(t, threePlans), newOwner(t, threePlans)
 				o.namesNoPolicy, sender.namesNoPolicy = namesNoPolicy, namesNoPolicy
 				sender.grant(50)
