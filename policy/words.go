@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/rlserver/rlserver/internal/base/calendar"
 	"github.com/rlserver/rlserver/internal/base/input"
@@ -28,8 +29,13 @@ type Word struct {
 	Get func(p *Policy) [][]string
 }
 
-// Words returns all policy options, in the order in which the documentation lists them.
-func Words() []Word {
+// Words returns all policy options, in the order in which the documentation lists them. The caller must not
+// change the result.
+func Words() []Word { return allWords() }
+
+var allWords = sync.OnceValue(newWords) //nolint:gochecknoglobals // a read-only table
+
+func newWords() []Word {
 	return []Word{
 		limitWord(),
 		windowWord(),
