@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/state"
 )
 
@@ -50,16 +49,9 @@ func benchDecisions(b *testing.B, command string, policies []string, depth int) 
 	}
 	w.serve(b, w.config())
 	w.mustSet(b, policies...)
-	s, random := w.session, rand.New(rand.NewPCG(3, 4))
+	random, replies := rand.New(rand.NewPCG(3, 4)), []byte(nil)
 	send := func(batch []byte, n int) {
-		for len(batch) > 0 {
-			copied := copy(s.Buffer(), batch)
-			s.Received(copied)
-			for batch = batch[copied:]; s.Incomplete() && s.Process(w.now) == resp.StatusFlush; {
-				s.Sent(len(s.Output()))
-			}
-			s.Sent(len(s.Output()))
-		}
+		replies = w.pipeline(batch, replies[:0])
 		w.now += int64(n)
 	}
 	frame := func(batch []byte, key int) []byte {

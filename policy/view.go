@@ -50,6 +50,7 @@ type View struct {
 	plans  sync.Map // the results of plansOfKey
 
 	surveyed atomic.Pointer[survey] // nil until Explain needs it
+	warnings sync.Map               // the results of Warnings for the view's own rules
 }
 
 // Pick holds a policy that applies to a request, and a shadow policy of the same scope.

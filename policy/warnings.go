@@ -69,10 +69,22 @@ func (r *Rule) Warnings() []Warning {
 
 // Warnings returns the warnings about adding r to v: those of Rule.Warnings, and those that Conflicts describes.
 func (v *View) Warnings(r *Rule) []string {
+	if v.Get(r.Name) != r {
+		return v.findWarnings(r, false)
+	}
+	known, found := v.warnings.Load(r)
+	if !found {
+		known = v.findWarnings(r, true)
+		v.warnings.Store(r, known)
+	}
+	return slices.Clone(known.([]string))
+}
+
+// findWarnings examines less of a stored rule. All was examined when it was stored, and RL.EXPLAIN must not take as long.
+func (v *View) findWarnings(r *Rule, stored bool) []string {
 	var all []string
 	var combinations []*combination
 	s, scopes := newSearch(v.orders, baseCompared), v.scopes()
-	stored := v.Get(r.Name) == r // all was examined when r was stored, and RL.EXPLAIN must not take as long
 	if stored {
 		s.maxCompared = comparedAgain
 	}
