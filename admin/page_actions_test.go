@@ -56,6 +56,8 @@ func (c *fakeCluster) ListUsage(_ context.Context, _, from string) (activity.Usa
 	return c.usage(from), nil
 }
 
+func (c *fakeCluster) NamesInUse(context.Context) map[string]bool { return nil }
+
 func (c *fakeCluster) ListPrevious(context.Context, string, string) (activity.UsagePage, error) {
 	return c.previous, nil
 }

@@ -110,6 +110,8 @@ func (b listedBuckets) ListUsage(_ context.Context, name, from string) (activity
 	return b.list(name, from)
 }
 
+func (listedBuckets) NamesInUse(context.Context) map[string]bool { return nil }
+
 func noUsage(_, _ string) (activity.UsagePage, error) { return activity.UsagePage{}, nil }
 
 // policyHost holds the policies, the domains and the URL of a test admin server.

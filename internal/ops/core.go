@@ -63,6 +63,8 @@ type Buckets interface {
 	// ListPrevious does so for the buckets that have a previous window.
 	ListUsage(ctx context.Context, name, from string) (activity.UsagePage, error)
 	ListPrevious(ctx context.Context, name, from string) (activity.UsagePage, error)
+	// NamesInUse returns the names of the policies and shared buckets whose first page has a bucket.
+	NamesInUse(ctx context.Context) map[string]bool
 }
 
 // Core is what the functions work on.

@@ -52,10 +52,17 @@ const inUsePatience = 250 * time.Millisecond
 // calls together search for inUsePatience. It skips windows of up to a minute, whose buckets soon go.
 func (c *Core) InUse(ctx context.Context) func(*policy.Rule) bool {
 	end := background.Now().Add(inUsePatience)
+	var names map[string]bool // one search for all policies, because most that a caller asks about have no bucket
 	return func(rule *policy.Rule) bool {
 		ctx, cancel := context.WithDeadline(ctx, end)
 		defer cancel()
 		if rule.Window <= int64(time.Minute) || ctx.Err() != nil {
+			return false
+		}
+		if names == nil {
+			names = c.Buckets.NamesInUse(ctx)
+		}
+		if !names[rule.BucketName()] {
 			return false
 		}
 		page, _ := c.Buckets.ListUsage(ctx, rule.Name, "")
