@@ -23,8 +23,6 @@ const (
 )
 
 const (
-	// jobTime is how long a job is repeated in one round.
-	jobTime = 100 * time.Millisecond
 	// growth is how many times the large input is larger than the small one.
 	growth = 10
 	// plainJob is the unit of the list. Its bucket needs 43 minutes to regain a unit, so none is deleted during the suite.
@@ -39,6 +37,14 @@ type job struct {
 }
 
 func (j job) steps() []string { return strings.Split(j.text, " ; ") }
+
+// duration returns how long the job is repeated in one round. The unit gets longer, because its noise is in every ratio.
+func (j job) duration() time.Duration {
+	if j.text == plainJob {
+		return turnTime
+	}
+	return 100 * time.Millisecond
+}
 
 func wideJobs() (jobs []job) {
 	var section string
@@ -98,7 +104,7 @@ func (b *bench) timeJobs(ctx context.Context, rows []row, clients int) (done []*
 					return s, err
 				}
 			}
-			if s, err = sites[t.software].repeat(ctx, j, time.Duration(b.scaled(int(jobTime)))); err != nil {
+			if s, err = sites[t.software].repeat(ctx, j, time.Duration(b.scaled(int(j.duration())))); err != nil {
 				sites[t.software].section = "" // the next job needs new nodes
 			}
 			return s, err
