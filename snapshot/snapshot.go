@@ -64,7 +64,7 @@ const maxLog = 100_000_000
 // maxIDEntries is the maximum number of entries for the request IDs of one bucket.
 const maxIDEntries = 1 << 30
 
-// maxSpecs is the maximum number of distinct limit specs in one section.
+// maxSpecs is the maximum number of limit specs in one section.
 const maxSpecs = fullSection / 4
 
 var (

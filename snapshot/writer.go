@@ -35,18 +35,46 @@ type Writer struct {
 	out     []byte     // reusable buffer for an encoded section
 	log     []logEntry // reusable buffer for a short sliding log
 	err     error      // first write error
-	checked limit.Spec // the last valid spec; its Burst is 0 before the first
+
+	first knownSpec
+	known *[1 << knownBits]knownSpec // nil until there is a second spec
 
 	// The remaining fields hold the slot section that is being built.
-	kind          byte // section kind: kindSlot, until a record needs a newer format
-	head          []byte
-	records       []byte
-	specs         []byte
-	specCount     uint64
-	specIndexes   map[limit.Spec]uint64 // lacks a section's first spec until it has a second
-	lastSpec      limit.Spec            // spec of the previous record, cached to avoid most map lookups
-	lastSpecIndex uint64                // index of lastSpec in the section's spec table
-	count         int64
+	kind      byte // section kind: kindSlot, until a record needs a newer format
+	head      []byte
+	records   []byte
+	specs     []byte
+	specCount uint64
+	count     int64
+}
+
+// knownSpec is a valid spec, or is zero. A Writer keeps these in a table, because a map takes a tenth of a cluster's
+// CPU if keys have different limits. A spec that has lost its place there is written again.
+type knownSpec struct {
+	limit.Spec
+
+	section int64  // Counts.Sections while the section was built that last had the spec, or 0
+	index   uint64 // in that section's spec table
+}
+
+const knownBits = 9
+
+// placeOf returns the only place in which w keeps a spec.
+func (w *Writer) placeOf(spec *limit.Spec) *knownSpec {
+	if w.first.Spec == *spec || w.first.Burst == 0 {
+		return &w.first
+	}
+	if w.known == nil {
+		w.known = new([1 << knownBits]knownSpec)
+	}
+	const golden = 0x9e3779b97f4a7c15
+	h := uint64(spec.Limit) + uint64(spec.Window)*31 + uint64(spec.Burst)<<20 + uint64(spec.Algorithm)<<40
+	if spec.Calendar != nil {
+		for _, c := range []byte(spec.Calendar.Text) {
+			h = h*31 + uint64(c)
+		}
+	}
+	return &w.known[h*golden>>(64-knownBits)]
 }
 
 // NewWriter writes the magic string, format version and header to w, and returns a Writer.
@@ -57,7 +85,7 @@ func NewWriter(w io.Writer, h Header) (*Writer, error) {
 	if h.Written < 0 {
 		return nil, fmt.Errorf("snapshot: the time must not be negative, got %d", h.Written)
 	}
-	wr := &Writer{w: w, written: h.Written, specIndexes: map[limit.Spec]uint64{}}
+	wr := &Writer{w: w, written: h.Written}
 	wr.write(append([]byte(magic), formatVersion))
 	payload := binary.AppendUvarint(nil, uint64(h.Written))
 	payload = binary.AppendUvarint(payload, h.Number)
@@ -75,13 +103,17 @@ func (w *Writer) Slot(s *Slot) error {
 		if len(r.Key) > maxKey {
 			return fmt.Errorf("snapshot: a key may have at most %d bytes, got %d", maxKey, len(r.Key))
 		}
-		if r.Gone || r.Spec == w.checked && r.Spec.Burst > 0 {
+		if r.Gone {
+			continue
+		}
+		known := w.placeOf(&r.Spec)
+		if r.Spec == known.Spec && r.Spec.Burst > 0 {
 			continue
 		}
 		if err := checkSpec(r.Spec); err != nil {
 			return err
 		}
-		w.checked = r.Spec
+		*known = knownSpec{Spec: r.Spec}
 	}
 	w.resetSection()
 	for i := range s.Records {
@@ -197,25 +229,16 @@ func (w *Writer) beginRecord(r *state.Record, flags byte) {
 
 // spec returns the index of a spec in the section's spec table, and adds the spec if it is new.
 func (w *Writer) spec(spec *limit.Spec) uint64 {
-	if *spec == w.lastSpec {
-		return w.lastSpecIndex
-	}
-	if w.specCount == 1 {
-		w.specIndexes[w.lastSpec] = 0
-	}
-	n, ok := w.specIndexes[*spec]
-	if !ok {
-		if n = w.specCount; n > 0 {
-			w.specIndexes[*spec] = n
-		}
+	known := w.placeOf(spec)
+	if known.section != w.counts.Sections || known.Spec != *spec {
+		*known = knownSpec{*spec, w.counts.Sections, w.specCount}
 		w.specCount++
 		w.specs = appendSpec(w.specs, *spec)
 		if needsFormat2(*spec) {
 			w.kind = max(w.kind, kindSlot2)
 		}
 	}
-	w.lastSpec, w.lastSpecIndex = *spec, n
-	return n
+	return known.index
 }
 
 // flush writes the current section if its records and specs take at least minSize bytes.
@@ -242,11 +265,7 @@ func (w *Writer) flush(s *Slot, minSize int) {
 // resetSection clears the buffers for the next slot section.
 func (w *Writer) resetSection() {
 	w.records, w.specs, w.count = w.records[:0], w.specs[:0], 0
-	if w.specCount > 1 {
-		clear(w.specIndexes)
-	}
-	w.specCount = 0
-	w.lastSpec, w.kind = limit.Spec{}, kindSlot
+	w.specCount, w.kind = 0, kindSlot
 }
 
 // markCleanStop writes the clean-shutdown mark, which declares that the file holds the server's complete
