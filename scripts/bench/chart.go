@@ -20,7 +20,7 @@ const (
 	chartWidth = 720
 	chartTop   = 64
 	margin     = 16
-	axisLeft   = 170
+	axisLeft   = 210
 	axisWidth  = 420
 	lineHeight = 22
 )

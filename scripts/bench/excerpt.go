@@ -11,12 +11,12 @@ import (
 func published() map[string]string {
 	return map[string]string{
 		"existing":   `pipeline 64|between its turns|× INCR`,
-		"latency":    `p99\.9|p99 × Redis|work, s|.* (ranges|usage|nodes|process)`,
+		"latency":    `p99\.9|p99 × Redis.*|work, s|.* (ranges|usage|nodes|process)`,
 		"new":        `requests/s|× INCREX`,
 		"large":      `requests/s|× INCREX`,
 		"full-large": `requests/s|× INCREX`,
 		"cluster":    `pipeline 16|× one node|× direct`,
-		"rates":      `×|% of a core|in gateway or proxy|context switches|system calls|p50, ms|twemproxy.*|.* (month|everybody.*|gRPC)`,
+		"rates":      `×|% of a core|in gateway or proxy|context switches|system calls|p50, ms|.* (month|everybody.*)`,
 		"node":       ``,
 		"disk":       `restart|journal bytes per request`,
 		"clients":    `pipeline 1|100,000|×|CPU s of .*|.* right after|.* in all rounds|.* gateway is ready, s`,
