@@ -53,7 +53,10 @@ func (s *Store) isPlainAndNew(at *address, r *Record, now int64) bool {
 	if !isPlain || at.slot.gaps != nil || limit.FullIn(r.Spec, &r.Bucket, now) == 0 || at.slot.find(at) != nil {
 		return false
 	}
-	return at.kind.ofKey() || at.kind == bucketKind && s.view().Detours(at.key, 0, now) == nil
+	if at.kind.ofKey() {
+		return true
+	}
+	return at.kind == bucketKind && s.view().Detours(at.key, 0, now) == nil
 }
 
 func (s *Store) restoreAccount(at *address, r *Record, now int64, o RestoreOptions) (_ RestoreOutcome, err error) {

@@ -37,9 +37,8 @@ const minUses = 2
 const maxCompared = 16
 
 // PreloadClients loads the likely buckets of the next calls of Check into the CPU cache, given their clients
-// and any addresses. It assumes
-// that the policies match again which several checks have used since its last call. At first, it takes
-// those of the last check.
+// and any addresses. It assumes that the policies match again which several checks have used since its last call.
+// At first, it takes those of the last check.
 func (p *Pipeline) PreloadClients(clients, addresses [][]byte) {
 	if p.check == nil {
 		return

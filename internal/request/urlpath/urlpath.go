@@ -35,7 +35,10 @@ func pathOf(target string) (string, *Error) {
 		_, rest, _ = strings.Cut(rest, "/")
 		escaped = "/" + rest
 	}
-	if !strings.Contains(escaped, "%") || hasOnlyGoodEscapes(escaped) && !mayHaveDots(escaped) {
+	if !strings.Contains(escaped, "%") {
+		return escaped, nil
+	}
+	if hasOnlyGoodEscapes(escaped) && !mayHaveDots(escaped) {
 		return escaped, nil
 	}
 	for segment := range strings.SplitSeq(escaped, "/") {
@@ -158,7 +161,8 @@ func Decode(escaped string) string {
 				i += 2
 			}
 			// Keep delimiters escaped, so that decoding cannot split a segment or end the path.
-			if c == '?' || isEscape && (c == '%' || c == '/') {
+			isDelimiter := c == '?' || isEscape && (c == '%' || c == '/')
+			if isDelimiter {
 				decoded = append(decoded, '%', hexDigits[c>>4], hexDigits[c&15])
 			} else {
 				decoded = append(decoded, c)
