@@ -16,7 +16,7 @@ func published() map[string]string {
 		"large":      `requests/s|× INCREX`,
 		"full-large": `requests/s|× INCREX`,
 		"cluster":    `pipeline 16|× one node|× direct`,
-		"rates":      `×|% of a core|in gateway or proxy|context switches|system calls|p50, ms|.* (month|everybody.*)`,
+		"rates":      `×|% of a core|in gateway or proxy|context switches|system calls|p50, ms|twemproxy.*|.* (month|everybody.*|gRPC.*)`,
 		"node":       ``,
 		"disk":       `restart|journal bytes per request`,
 		"clients":    `pipeline 1|100,000|×|CPU s of .*|.* right after|.* in all rounds|.* gateway is ready, s`,
