@@ -28,22 +28,16 @@ func DecodeLeniently(escaped string) string {
 	var decoded strings.Builder
 	decoded.Grow(len(escaped))
 	for i := 0; i < len(escaped); i++ {
-		c := escaped[i]
-		if c == '+' {
+		c, isEscape := escapeAt(escaped, i)
+		if isEscape {
+			i += 2
+		} else if c == '+' {
 			c = ' '
-		} else if c == '%' && i+2 < len(escaped) {
-			if high, low := hexValue(escaped[i+1]), hexValue(escaped[i+2]); high >= 0 && low >= 0 {
-				c = byte(high<<4 | low)
-				i += 2
-			}
 		}
 		decoded.WriteByte(c)
 	}
 	return decoded.String()
 }
-
-// hexValue returns -1 if c is no hexadecimal digit.
-func hexValue(c byte) int { return strings.IndexRune("0123456789abcdef", unicode.ToLower(rune(c))) }
 
 // appendNames appends the folded names that applications may find in an escaped name. One may repeat.
 func appendNames(all []string, escaped string) []string {
