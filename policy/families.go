@@ -72,7 +72,7 @@ func (r *Rule) family() (field, key string) {
 	for _, list := range r.lists {
 		switch {
 		case list[0].field == field:
-		case len(list) > maxNamed || list[0].ranges != nil: // its text is incomplete
+		case len(list) > maxNamed || list[0].ranges != nil: // a long list would make the key as long
 			return field, r.Name
 		default:
 			for _, x := range list {

@@ -89,7 +89,7 @@ func sameBucket(req *Request, a, b *Pick) bool {
 
 // bucket returns the key of the bucket that p.Rule charges for req.
 func (p *Pick) bucket(req Request) []byte {
-	if p.Loose {
+	if p.Loose && p.Rule.CountsByEndpoint() {
 		req.Endpoint = p.Rule.AppendLooseEndpoint(nil, &req)
 	}
 	return p.Rule.Bucket(nil, &req)
