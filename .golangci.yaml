@@ -46,7 +46,7 @@ linters:
       analyze-types: true
       forbid:
         - pattern: ^time\.(Now|Since|Until)$
-          msg: time is an argument; internal/node provides the clock
+          msg: time is an argument; node provides the clock
         - pattern: ^time\.Sleep$
           msg: wait for a condition, a timer with a context, or testing/synctest
         - pattern: ^fmt\.Print(f|ln)?$
@@ -102,15 +102,15 @@ linters:
     warn-unused: false
     rules:
       # Programs and tests may read the clock and print, but must not sleep.
-      - path: ^(cmd/rlserver|internal/cli|scripts)/|_test\.go$
+      - path: ^(cmd/rlserver|scripts)/|_test\.go$
         linters: [forbidigo]
         text: time\.(Now|Since|Until)|fmt\.Print
       # The node's clock, socket deadlines and the validity of certificates need the real time.
-      - path: ^internal/(node/(platform|clock_other)|config/(config|bus_credentials))\.go$
+      - path: ^node/(platform|clock_other|config/(config|bus_credentials))\.go$
         linters: [forbidigo]
         text: time\.(Now|Since)
       # A program has no place to report a failed print.
-      - path: ^(cmd/rlserver|internal/cli|internal/config|scripts)/
+      - path: ^(cmd/rlserver|node/config|scripts)/
         linters: [errcheck]
         source: fmt\.Fprint
       # Go has no constant arrays or structs, so read-only tables may be global

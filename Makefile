@@ -184,7 +184,7 @@ fmt: $(TOOLS)/golangci-lint ## format all Go files
 .PHONY: docs
 docs: ## generate the pages of commands, settings and metrics in docs/reference, and the proxies' examples
 	go run ./cmd/rlserver docs docs/reference
-	go test ./internal/cli/setup -run TestExamples -rewrite
+	go test ./cmd/rlserver/cli/setup -run TestExamples -rewrite
 
 .PHONY: docs-check
 docs-check: ## fail if a generated page is stale

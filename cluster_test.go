@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/node"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/internal/testing/servertest/leaks"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/node"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/transports"
 )

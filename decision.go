@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/ops/buckets"
+	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/internal/request/attrcost"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/ops/buckets"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/entrance/access"
-	"github.com/rlserver/rlserver/internal/entrance/httpapi"
+	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/proxy/access"
+	"github.com/rlserver/rlserver/proxy/httpapi"
 	"github.com/rlserver/rlserver/tests/transports"
 )
 

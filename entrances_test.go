@@ -13,8 +13,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/ops"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/transports"
 )

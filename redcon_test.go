@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/tests/memcluster"
 	"github.com/rlserver/rlserver/tests/transports"
 )

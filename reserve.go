@@ -8,8 +8,8 @@ import (
 	"maps"
 	"time"
 
+	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/internal/base/background"
-	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/internal/request/reservation"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"

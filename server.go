@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/node"
-	"github.com/rlserver/rlserver/internal/ops/buckets"
+	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/internal/request/reservation"
+	"github.com/rlserver/rlserver/node"
+	"github.com/rlserver/rlserver/node/config"
+	"github.com/rlserver/rlserver/ops/buckets"
 )
 
 // Options configures a Server. The zero value is valid.

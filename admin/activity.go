@@ -1,6 +1,6 @@
 package admin
 
-import "github.com/rlserver/rlserver/internal/report/activity"
+import "github.com/rlserver/rlserver/report/activity"
 
 // TotalsOf returns a node's health and its counters since the start, from which its rates and its
 // history are made.

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/format/backup"
+	"github.com/rlserver/rlserver/snapshot/backup"
 )
 
-// noBuckets is a cluster without buckets. The tests of internal/cli and tests/cli use real ones.
+// noBuckets is a cluster without buckets. The tests of cmd/rlserver/cli and tests/cli use real ones.
 type noBuckets struct{ backup.Cluster }
 
 func (noBuckets) Check() error                                   { return nil }

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/yield"
-	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/format/recordjson"
+	"github.com/rlserver/rlserver/ops/adminapi"
+	"github.com/rlserver/rlserver/policy/recordjson"
 )
 
 var errBlockField = errors.New("a field is unknown, or has the wrong type")

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/testing/servertest/chromium"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/ops"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // busyNode returns a fake node with data for every section of the status page.

@@ -4,9 +4,9 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/entrance/acl"
-	"github.com/rlserver/rlserver/internal/history"
-	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/ops/acl"
+	"github.com/rlserver/rlserver/policy/history"
 )
 
 // This file turns a request's user into the caller of the operator's functions.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/ops/adminapi"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 // The size of the chart in SVG units, as in overview.html. The browser scales it to fit the page.

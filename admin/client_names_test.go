@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 

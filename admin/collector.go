@@ -4,7 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 // collector exports the metrics table to Prometheus. It reads the node's statistics once per

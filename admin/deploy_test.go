@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/rlserver/rlserver/internal/format/envoyconfig"
-	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/policy/envoyconfig"
 )
 
 const envoyPath = "/v1/envoy"

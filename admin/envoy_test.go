@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/envoyconfig"
 )
 
 // fakeDomains is an in-memory envoyconfig.Store for one goroutine.

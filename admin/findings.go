@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/fitness"
-	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/report/activity"
-	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/cluster/fitness"
+	"github.com/rlserver/rlserver/ops/adminapi"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 // fullMemory is the share of --max-memory from which a node gets a note, as in the alert

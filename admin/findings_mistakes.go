@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/report/activity"
-	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/ops/adminapi"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 // judgeMistakes adds one finding for each route with lasting mistakes, because all nodes usually have the same.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 // refusals counts refused HTTP requests by the check that failed. A wrong password counts in both

@@ -13,10 +13,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/report/activity"
-	"github.com/rlserver/rlserver/internal/report/denylog"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/report/denylog"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

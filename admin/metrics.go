@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 

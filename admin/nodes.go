@@ -6,8 +6,8 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/ops/adminapi"
 )
 
 // changeNode returns the handler that does the work of RL.NODE.verb.

@@ -11,8 +11,8 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers/legacy"
 
-	"github.com/rlserver/rlserver/internal/ops"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 

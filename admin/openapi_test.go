@@ -16,8 +16,8 @@ import (
 	"github.com/getkin/kin-openapi/routers/legacy"
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // describedServer returns a server that has every route, and the description that it serves.

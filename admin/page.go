@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/history"
-	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/report/activity"
-	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/ops/adminapi"
+	"github.com/rlserver/rlserver/policy/history"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 //go:embed web

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/ops/adminapi"
 )
 
 // clientPath is the prefix of the routes to which only the page's forms post.

@@ -14,12 +14,12 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/internal/base/address"
-	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/report/activity"
-	"github.com/rlserver/rlserver/internal/report/bucketname"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/ops/adminapi"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/report/bucketname"
 )
 
 // fakeCluster implements ops.Buckets with values that the test sets.

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/ops/adminapi"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 // nodesView lists the members and gateways, and has the details of the node that serves the page.

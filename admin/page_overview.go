@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/ops/adminapi"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 // overview is the first view of the status page: what is happening, who is denied, is it healthy, and what has

@@ -9,8 +9,8 @@ import (
 	"strconv"
 
 	"github.com/rlserver/rlserver/internal/base/input"
-	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/ops/adminapi"
 	"github.com/rlserver/rlserver/policy"
 )
 

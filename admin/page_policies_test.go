@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 // addPolicy stores p. If p has no limit, it gets 10 per second.

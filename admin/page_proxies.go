@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 // routeRow is a row in the table of HTTP and gRPC replies.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 func TestPageShowsProxies(t *testing.T) {

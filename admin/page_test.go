@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/report/activity"
-	"github.com/rlserver/rlserver/internal/report/display"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 // strangeKeys returns keys that could break a web page: HTML, control characters, invalid UTF-8 and

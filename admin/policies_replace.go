@@ -8,7 +8,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/base/yamldoc"
-	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/ops"
 )
 
 // applyPolicies replaces the whole policy set and responds with the changes and any warnings: {"changes":

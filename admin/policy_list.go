@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/report/activity"
-	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/ops/adminapi"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 // This file says what each policy does, for rlserver policies list and the status page.

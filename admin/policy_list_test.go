@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 func TestPolicyThatBecomesHidden(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"github.com/rlserver/rlserver/internal/base/yield"
-	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/ops"
 )
 
 // problem is an error with the HTTP status to respond with.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/yamldoc"
 	"github.com/rlserver/rlserver/internal/base/yield"
-	"github.com/rlserver/rlserver/internal/format/recordjson"
-	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/ops"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/recordjson"
 )
 
 // recordsPath is the path of the client records.

@@ -7,9 +7,9 @@ import (
 	"net/http"
 
 	"github.com/rlserver/rlserver/internal/base/yield"
-	"github.com/rlserver/rlserver/internal/format/recordjson"
-	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/ops"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/recordjson"
 )
 
 // changeRecords makes a list of changes, and responds with {"refused": []}. With ?dry_run=true it changes

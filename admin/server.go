@@ -15,9 +15,9 @@ import (
 
 	"golang.org/x/net/netutil"
 
-	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/report/activity"
-	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 // Config configures a Server. Only Hosts may be left out.

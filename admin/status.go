@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/fitness"
-	"github.com/rlserver/rlserver/internal/format/adminapi"
-	"github.com/rlserver/rlserver/internal/report/activity"
-	"github.com/rlserver/rlserver/internal/report/display"
+	"github.com/rlserver/rlserver/cluster/fitness"
+	"github.com/rlserver/rlserver/ops/adminapi"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/report/display"
 )
 
 func (s *Server) getStatus(w http.ResponseWriter, r *http.Request) error {

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/envoyconfig"
 )
 
 func TestTopNeedsAKnownDomain(t *testing.T) {

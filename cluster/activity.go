@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
-	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // Members and gateways gather the cluster's activity by asking every member. Members cannot call

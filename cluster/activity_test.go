@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
-	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 func TestGatewayReports(t *testing.T) {

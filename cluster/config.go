@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/cluster/discovery"
 	"github.com/rlserver/rlserver/internal/base/date"
-	"github.com/rlserver/rlserver/internal/base/discovery"
 	"github.com/rlserver/rlserver/internal/base/disktime"
 	"github.com/rlserver/rlserver/internal/base/polled"
-	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/raftfsm"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // Config configures a Node.

@@ -1,6 +1,6 @@
 package cluster
 
-import "github.com/rlserver/rlserver/internal/base/discovery"
+import "github.com/rlserver/rlserver/cluster/discovery"
 
 // unheardAfter is the silence after which Redis clients should leave a peer: that of four pings.
 const unheardAfter = 4*pingEvery - pingEvery/2

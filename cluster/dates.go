@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/date"
-	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // This file compares a node's date with those of the other members. Two dates are far apart from 90 minutes on. A

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/rlserver/rlserver/cluster/bus"
-	"github.com/rlserver/rlserver/internal/report/denylog"
+	"github.com/rlserver/rlserver/report/denylog"
 )
 
 // servedDenials is the log that a member shares with other nodes, and the clock of its times.

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy/envoyconfig"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 

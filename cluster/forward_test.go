@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
-	"github.com/rlserver/rlserver/internal/owner"
+	"github.com/rlserver/rlserver/decide/owner"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/raftfsm"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
-	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/raftfsm"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // logView gives read access to the Raft state: a member's own, or the copy that a gateway receives.

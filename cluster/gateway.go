@@ -19,10 +19,10 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/cluster/fitness"
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/base/date"
 	"github.com/rlserver/rlserver/internal/base/polled"
-	"github.com/rlserver/rlserver/internal/fitness"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/internal/base/background"
-	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/cluster/lease"
 	"github.com/rlserver/rlserver/internal/base/background"
-	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/raftfsm"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // leaseLoop renews this node's lease (its time-limited right to serve slots) and tracks which slots

@@ -6,11 +6,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/history"
-	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/history"
 	"github.com/rlserver/rlserver/raftfsm"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // Member describes a cluster member from this node's point of view.

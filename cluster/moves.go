@@ -12,8 +12,8 @@ import (
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/cluster/lease"
 	"github.com/rlserver/rlserver/internal/base/background"
-	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/raftfsm"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // Rebalancing gives an equal number of slots to each member that accepts slots.

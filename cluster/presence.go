@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rlserver/rlserver/cluster/fitness"
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/base/system"
-	"github.com/rlserver/rlserver/internal/fitness"
 )
 
 // presence is the one record of whether a peer is up. Pings and status calls write it. It is safe for concurrent use.

@@ -3,8 +3,8 @@ package cluster
 import (
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/raftfsm"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // Risks returns which counts of the whole cluster are missing, and which one zone could take with it.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
+	"github.com/rlserver/rlserver/cluster/discovery"
+	"github.com/rlserver/rlserver/cluster/fitness"
 	"github.com/rlserver/rlserver/internal/base/background"
-	"github.com/rlserver/rlserver/internal/base/discovery"
-	"github.com/rlserver/rlserver/internal/fitness"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/raftfsm"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // recordZone writes Config.Zone to the Raft log if that has another one.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rlserver/rlserver/internal/owner"
-	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/decide/owner"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // clusterMap lists the nodes and their slots for the replies of the CLUSTER command.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/entrance/acl"
+	"github.com/rlserver/rlserver/ops/acl"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
 	"github.com/rlserver/rlserver/tests/memcluster"

@@ -1,8 +1,8 @@
 package commands
 
 import (
-	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/owner"
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/decide/owner"
 	"github.com/rlserver/rlserver/resp"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/tests/memcluster"
 )
 

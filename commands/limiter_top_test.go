@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/report/activity"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/tests/memcluster"
 )

@@ -3,8 +3,8 @@ package commands
 import (
 	"strings"
 
+	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/internal/base/respint"
-	"github.com/rlserver/rlserver/internal/decide"
 	"github.com/rlserver/rlserver/limit"
 )
 

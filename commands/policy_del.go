@@ -1,6 +1,6 @@
 package commands
 
-import "github.com/rlserver/rlserver/internal/ops"
+import "github.com/rlserver/rlserver/ops"
 
 func policyDelCommand() Command {
 	return Command{

@@ -1,7 +1,7 @@
 package commands
 
 import (
-	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 

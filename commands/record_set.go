@@ -1,8 +1,8 @@
 package commands
 
 import (
-	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/ops"
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/ops"
 	"github.com/rlserver/rlserver/policy"
 )
 

@@ -1,6 +1,6 @@
 package commands
 
-import "github.com/rlserver/rlserver/internal/decide"
+import "github.com/rlserver/rlserver/decide"
 
 // tracking holds the options of CLIENT TRACKING. Some clients do not start without this command. No
 // key can be cached by a client, so the server never sends invalidations.

@@ -15,10 +15,10 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/rlserver/rlserver/cluster/discovery"
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/base/discovery"
-	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/entrance/acl"
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/ops/acl"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/state"
 	"github.com/rlserver/rlserver/tests/memcluster"

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/rlserver/rlserver/internal/decide"
+	"github.com/rlserver/rlserver/decide"
 )
 
 type commandStats struct {

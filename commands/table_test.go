@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/entrance/acl"
+	"github.com/rlserver/rlserver/ops/acl"
 )
 
 // eachRecord visits every command and subcommand of the table.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/entrance/acl"
+	"github.com/rlserver/rlserver/ops/acl"
 	"github.com/rlserver/rlserver/resp"
 )
 

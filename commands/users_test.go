@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/rlserver/rlserver/internal/entrance/acl"
+	"github.com/rlserver/rlserver/ops/acl"
 )
 
 func TestPasswordUsers(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/history"
 )
 
 const changeTime = 1e18 // 2001-09-09T01:46:40Z

@@ -1,8 +1,8 @@
 package raftfsm
 
 import (
-	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/history"
 )
 
 // noteDetours tells the owners of buckets, through the policies, what c has done to quotas. The history has

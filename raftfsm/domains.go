@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/rlserver/rlserver/internal/base/wire"
-	"github.com/rlserver/rlserver/internal/format/envoyconfig"
+	"github.com/rlserver/rlserver/policy/envoyconfig"
 )
 
 // DomainReplace is the command that atomically replaces the Envoy domains. A domain whose text is

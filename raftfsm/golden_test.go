@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/rlserver/rlserver/internal/format/envoyconfig"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/envoyconfig"
 )
 
 var rewrite = flag.Bool("rewrite", false, "create or overwrite the golden files")

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/rlserver/rlserver/internal/base/invariant"
-	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/history"
 )
 
 // hash is equal for members with the same state at the same Index, whether they have replayed the Raft log or restored

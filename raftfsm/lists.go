@@ -8,8 +8,8 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/rangeset"
 	"github.com/rlserver/rlserver/internal/base/wire"
-	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/history"
 )
 
 // listChange is the command that stores or deletes all policies of a list, or all that a file changes, or none.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/rangeset"
-	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/history"
 )
 
 // scattered returns the addresses with the numbers from first to before end.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/history"
 )
 
 // planner makes changes by ada at a time, and plans undos then.

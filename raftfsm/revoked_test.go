@@ -5,8 +5,8 @@ import (
 	"io"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/history"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/history"
 )
 
 func TestRevokedKeysOutlastTheHistory(t *testing.T) {

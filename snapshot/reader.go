@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // Clock converts the time at which a section was written from the writer's clock to the reader's

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/state"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // The terms of a bill follow their bucket in the form of an unused bucket, whose key is termsPrefix and the terms.

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 func TestGoldenTerms(t *testing.T) {

@@ -1,12 +1,12 @@
 package state
 
 import (
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/state/account"
 )
 
-// This file stores the gaps of a slot, and the bases of its entries; see internal/account/DESIGN.md.
+// This file stores the gaps of a slot, and the bases of its entries; see state/account/DESIGN.md.
 
 // Base is the part of a bucket that was charged before the slot version Version. It has no request IDs,
 // and is immutable.

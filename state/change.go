@@ -1,9 +1,9 @@
 package state
 
 import (
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // Decisions and refunds change an entry in place, through apply. The functions in this file need the slot locked.

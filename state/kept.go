@@ -3,10 +3,10 @@ package state
 import (
 	"encoding/binary"
 
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/wire"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // This file finds the kept counts of a bucket, and repeats its charges in them. Unexported functions need the slot locked.

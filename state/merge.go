@@ -3,7 +3,7 @@ package state
 import (
 	"bytes"
 
-	"github.com/rlserver/rlserver/internal/account"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // This file passes units that were counted elsewhere to their accounts.

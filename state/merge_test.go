@@ -8,8 +8,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // gapTest plays all owners of the slot of one key, one after the other, on one store.

@@ -3,8 +3,8 @@ package state
 import (
 	"math/bits"
 
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // A penalty is an entry in the slot of the bucket that was exceeded. It is a token bucket that is emptied

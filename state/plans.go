@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/internal/request/label"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // A bill follows a new plan or a grant even if no request does. So the store watches the policies, and stores each change in

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // endedWindow is a fixed window that has ended.

@@ -1,8 +1,8 @@
 package state
 
 import (
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // A failed owner may have charged a request with ONCE that its replica has missed. The new owner then charges the

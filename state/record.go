@@ -1,10 +1,10 @@
 package state
 
 import (
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // Record is a bucket or a deletion in the form that is passed to files, replicas and a slot's next

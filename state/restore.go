@@ -1,8 +1,8 @@
 package state
 
 import (
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // RestoreOptions says how Restore treats a bucket of a backup.

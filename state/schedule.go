@@ -1,10 +1,10 @@
 package state
 
 import (
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // After a change of schedule, limit.Rescheduled needs the time of the change. No file or message has

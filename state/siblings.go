@@ -5,8 +5,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // An RL.ALLOW key has a bucket for each clearly different limit; see limit.Nearest. These siblings are entries of

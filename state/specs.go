@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"unique"
 
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 const (

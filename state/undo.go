@@ -3,9 +3,9 @@ package state
 import (
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/account"
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // After an undo, a kept count returns to its bucket before the bucket's next use, or when TidyKept finds it.

@@ -5,7 +5,7 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 
-	"github.com/rlserver/rlserver/internal/node"
+	"github.com/rlserver/rlserver/node"
 )
 
 // By default, the garbage collector waits until the heap has doubled. Buckets contain few pointers and

@@ -14,7 +14,7 @@ import (
 
 	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/config"
+	"github.com/rlserver/rlserver/node/config"
 )
 
 // docsCommand returns `rlserver docs DIR`, which generates the reference pages. With --man in place of DIR, it

@@ -5,8 +5,8 @@ package main
 import (
 	"os"
 
-	"github.com/rlserver/rlserver/internal/node"
 	"github.com/rlserver/rlserver/internal/testing/faultinject"
+	"github.com/rlserver/rlserver/node"
 )
 
 // withFaults adds the faults that a test has set in the environment.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/node"
+	"github.com/rlserver/rlserver/node"
 )
 
 // The help of every command has an example, lists only its own exit codes, and fits into 80 columns.

@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/cli"
-	"github.com/rlserver/rlserver/internal/node"
+	"github.com/rlserver/rlserver/cmd/rlserver/cli"
+	"github.com/rlserver/rlserver/node"
 )
 
 // serverLog is the logger of the process. It summarizes repeated messages, and drops lines instead

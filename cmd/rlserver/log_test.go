@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/node"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/node"
 )
 
 func TestLogFormats(t *testing.T) {

@@ -1,7 +1,7 @@
 // Command rlserver is a rate limiter that speaks the Redis protocol.
 //
-// The server itself is in internal/node, its flags are in internal/config, and the subcommands are
-// in internal/cli. This package adds all process-wide concerns: signals, logging and Go runtime
+// The server itself is in node, its flags are in node/config, and the subcommands are
+// in cmd/rlserver/cli. This package adds all process-wide concerns: signals, logging and Go runtime
 // settings.
 package main
 
@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rlserver/rlserver/internal/cli"
-	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/node"
+	"github.com/rlserver/rlserver/cmd/rlserver/cli"
+	"github.com/rlserver/rlserver/node"
+	"github.com/rlserver/rlserver/node/config"
 )
 
 func main() { os.Exit(runOn(withFaults(node.SystemPlatform()))) }

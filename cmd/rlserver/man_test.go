@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/node"
+	"github.com/rlserver/rlserver/node"
 )
 
 func TestManPage(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"net"
 	"os"
 
-	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/entrance/envoy"
-	"github.com/rlserver/rlserver/internal/node"
+	"github.com/rlserver/rlserver/node"
+	"github.com/rlserver/rlserver/node/config"
+	"github.com/rlserver/rlserver/proxy/envoy"
 )
 
 // serve runs a node until ctx ends, a client sends SHUTDOWN, or the node fails. It does

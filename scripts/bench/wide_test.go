@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rlserver/rlserver/cmd/rlserver/cli"
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/cli"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 
@@ -26,7 +26,7 @@ func TestWideNamesEverything(t *testing.T) {
 	for _, c := range commands.Table() {
 		need("(?i)" + regexp.QuoteMeta(c.Name))
 	}
-	for port, file := range map[string]string{"admin": "admin", "api": "internal/entrance/httpapi"} {
+	for port, file := range map[string]string{"admin": "admin", "api": "proxy/httpapi"} {
 		text, err := os.ReadFile("../../" + file + "/openapi.yaml")
 		routes := regexp.MustCompile(`(?m)^  (/\S*):$|^    (get|put|post|patch|delete):$`).FindAllStringSubmatch(string(text), -1)
 		if len(routes) == 0 {

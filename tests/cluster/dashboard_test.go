@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/internal/testing/servertest/chromium"
+	"github.com/rlserver/rlserver/ops/adminapi"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/format/adminapi"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/ops/adminapi"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 

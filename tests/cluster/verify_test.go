@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/cli"
+	"github.com/rlserver/rlserver/cmd/rlserver/cli"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/tests/harness"
 )

@@ -28,7 +28,7 @@ func policyFiles(t *testing.T) map[string]string {
 			files[page+" "+s.file] = strings.Join(s.want, "\n")
 		}
 	}
-	for _, pattern := range []string{"examples/*/*.yaml", "examples/recipes/*/*.yaml", "internal/cli/setup/templates/rlserver/*.yaml"} {
+	for _, pattern := range []string{"examples/*/*.yaml", "examples/recipes/*/*.yaml", "cmd/rlserver/cli/setup/templates/rlserver/*.yaml"} {
 		paths, _ := filepath.Glob("../../" + pattern) // the pattern is valid
 		for _, path := range paths {
 			files[strings.TrimPrefix(path, "../../")] = strings.ReplaceAll(read(path), "    mode: shadow\n", "")

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/report/activity"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/report/activity"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/format/adminapi"
+	"github.com/rlserver/rlserver/ops/adminapi"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rlserver/rlserver/internal/format/backup"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/snapshot"
+	"github.com/rlserver/rlserver/snapshot/backup"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 

@@ -48,7 +48,7 @@ const (
 //
 // With -tags invariants, the nodes also panic if one starts to serve a slot that another may still serve, if a Raft
 // term falls, if members apply different entries at one index or differ in their state at every 16th, or if a count
-// breaks a rule of internal/account/DESIGN.md.
+// breaks a rule of state/account/DESIGN.md.
 //
 // Here a seed fixes the events, but neither Raft's timeouts nor the order of goroutines. TestRepeatableFaults fixes those too.
 func TestRandomFaults(t *testing.T) { forEachSeed(t, simulateSeed) }

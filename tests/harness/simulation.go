@@ -12,14 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/cmd/rlserver/cli"
 	"github.com/rlserver/rlserver/internal/base/invariant"
-	"github.com/rlserver/rlserver/internal/cli"
-	"github.com/rlserver/rlserver/internal/config"
-	"github.com/rlserver/rlserver/internal/entrance/envoy"
-	"github.com/rlserver/rlserver/internal/node"
 	"github.com/rlserver/rlserver/internal/testing/faultinject"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/internal/testing/servertest/memnet"
+	"github.com/rlserver/rlserver/node"
+	"github.com/rlserver/rlserver/node/config"
+	"github.com/rlserver/rlserver/proxy/envoy"
 	"github.com/rlserver/rlserver/snapshot"
 )
 

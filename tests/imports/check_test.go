@@ -18,7 +18,7 @@ import (
 
 const module = "github.com/rlserver/rlserver"
 
-// layers maps each folder to its layer. A higher number is a higher layer.
+// layers maps each folder to its layer. A higher number is a lower layer.
 type layers map[string]int
 
 // parseLayers reads the format that layers.txt describes.
@@ -112,10 +112,10 @@ func check(files []goFile, all layers, restrictions []restriction) []string {
 // forbidden returns the reason why a file must not import a package. It returns "" if the import is allowed.
 func forbidden(all layers, restrictions []restriction, file, imported string) string {
 	dir, isTest := path.Dir(file), strings.HasSuffix(file, "_test.go")
-	if below(imported, module) && !isTest {
+	if below(imported, module) && !isTest && !below(dir, "internal/testing") {
 		own, _ := all.folderOf(dir)
 		target, ok := all.folderOf(path.Clean("./" + strings.TrimPrefix(imported, module)))
-		if !ok || target != own && all[target] >= all[own] {
+		if !ok || target != own && all[target] <= all[own] {
 			return "it is not in a layer below " + own
 		}
 	}
@@ -170,7 +170,7 @@ func TestParseLayers(t *testing.T) {
 }
 
 func TestCheck(t *testing.T) {
-	table := layers{"low": 1, "high": 2, "beside": 2, ".": 3, "cmd/a": 4}
+	table := layers{"cmd/a": 1, ".": 2, "high": 3, "beside": 3, "low": 4, "internal": 5}
 	rules := []restriction{
 		{imports: []string{"net"}, not: []string{"low"}, only: []string{"low/x"}, why: "low does no I/O"},
 		{imports: []string{"example.org/tree"}, only: []string{"high"}, why: "one tree"},
@@ -186,6 +186,8 @@ func TestCheck(t *testing.T) {
 		{"a higher layer", "low/a.go", module + "/high", "low/a.go may not import " + module + "/high: it is not in a layer below low"},
 		{"another folder of the layer", "high/a.go", module + "/beside", "it is not in a layer below high"},
 		{"a test may", "low/a_test.go", module + "/high", ""},
+		{"a helper of tests may", "internal/testing/a.go", module + "/high", ""},
+		{"a small part may not", "internal/part/a.go", module + "/high", "it is not in a layer below internal"},
 		{"import of an unknown folder", "high/a.go", module + "/new", "it is not in a layer below high"},
 		{"the root is imported", "high/a.go", module, "it is not in a layer below high"},
 		{"the root imports", "a.go", module + "/high", ""},

@@ -17,16 +17,16 @@ func TestNothingReadsTheWordsOfAnError(t *testing.T) {
 	allowed := map[string]string{
 		"client/errors.go": "it reads a RESP error, which is a line of text in every release",
 
-		"internal/base/yamldoc/parse.go":     "the YAML library has the line only in its text",
-		"internal/entrance/envoy/json.go":    "it shortens a text of the protobuf library",
-		"internal/node/refusals_tls.go":      "package tls has no values for its errors",
-		"internal/cli/certificate_advice.go": "package tls has no values for its errors",
-		"raftfsm/logger.go":                  "the Raft library does not wrap its errors",
+		"internal/base/yamldoc/parse.go":         "the YAML library has the line only in its text",
+		"proxy/envoy/json.go":                    "it shortens a text of the protobuf library",
+		"node/refusals_tls.go":                   "package tls has no values for its errors",
+		"cmd/rlserver/cli/certificate_advice.go": "package tls has no values for its errors",
+		"raftfsm/logger.go":                      "the Raft library does not wrap its errors",
 
-		"internal/cli/envoy_apply.go":    "it prints a repeated error once",
-		"internal/node/reload.go":        "it logs a repeated error once",
-		"internal/cli/variables.go":      "it adds to a message which variable has set a flag",
-		"internal/config/error_lines.go": "it adds to a message which line has set a flag",
+		"cmd/rlserver/cli/envoy_apply.go": "it prints a repeated error once",
+		"node/reload.go":                  "it logs a repeated error once",
+		"cmd/rlserver/cli/variables.go":   "it adds to a message which variable has set a flag",
+		"node/config/error_lines.go":      "it adds to a message which line has set a flag",
 	}
 	files, err := goFiles(os.DirFS(root))
 	if err != nil {

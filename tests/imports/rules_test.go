@@ -31,17 +31,19 @@ func restrictions() []restriction {
 		},
 		{
 			imports: []string{module + "/resp"},
-			only:    []string{"resp", "commands", "internal/config", "internal/node", ".", "scripts", "tests"},
+			only:    []string{"resp", "commands", "node", ".", "scripts", "tests"},
 			why:     "what the entrances share must not depend on a protocol",
 		},
 		{
 			imports: []string{module + "/raftfsm", module + "/cluster"},
-			not:     []string{"internal/ops", "internal/cli/replay", "internal/entrance", "commands", "admin"},
+			but:     []string{module + "/cluster/fitness", module + "/cluster/discovery"},
+			not:     []string{"ops", "cmd/rlserver/cli/replay", "proxy", "commands", "admin"},
 			why:     "it declares the interfaces that it needs, so that it works without a cluster",
 		},
 		{
 			imports: []string{module + "/state", module + "/snapshot"},
-			not:     []string{"internal/ops", "internal/entrance", "admin"},
+			but:     []string{module + "/state/account", module + "/snapshot/backup"},
+			not:     []string{"ops", "proxy", "admin"},
 			why:     "it reaches buckets only through the decision engine",
 		},
 		{
@@ -53,7 +55,7 @@ func restrictions() []restriction {
 		},
 		{
 			imports: []string{"time", "sync", "os", "net", "io", "syscall", "log", "context", "runtime", "math/rand", "crypto"},
-			not:     []string{"limit", "internal/account"},
+			not:     []string{"limit", "state/account"},
 			why:     "a decision is a pure function: its time is an argument, its caller holds the lock, and it does no I/O",
 		},
 		{
@@ -64,9 +66,9 @@ func restrictions() []restriction {
 		{
 			imports: []string{"os", "net", "syscall"},
 			but:     []string{"net/netip"},
-			not:     []string{"policy", "resp", "commands", "cluster/lease", "internal/decide"},
+			not:     []string{"policy", "resp", "commands", "cluster/lease", "decide"},
 			only:    []string{"resp/server"},
-			why:     "it does no I/O, so that tests and fuzzers need no sockets; resp/server and internal/node do the I/O",
+			why:     "it does no I/O, so that tests and fuzzers need no sockets; resp/server and node do the I/O",
 		},
 		{
 			imports: []string{"github.com/tidwall/redcon"},
@@ -76,12 +78,12 @@ func restrictions() []restriction {
 		},
 		{
 			imports: []string{"github.com/redis/rueidis"},
-			not:     []string{"internal/cli", "cmd/rlserver"},
+			not:     []string{"cmd/rlserver"},
 			why:     "it would be a fifth of the server's binary",
 		},
 		{
 			imports: []string{"net/http"},
-			not:     []string{"internal/ops"},
+			not:     []string{"ops"},
 			why:     "every entrance calls it, so it must not depend on a protocol",
 		},
 		{

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/ops/buckets"
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/ops/buckets"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/state"

@@ -4,12 +4,12 @@ import (
 	"log/slog"
 
 	"github.com/rlserver/rlserver/commands"
-	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/entrance/acl"
-	"github.com/rlserver/rlserver/internal/format/envoyconfig"
-	"github.com/rlserver/rlserver/internal/ops"
-	"github.com/rlserver/rlserver/internal/ops/buckets"
-	"github.com/rlserver/rlserver/internal/report/activity"
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/ops/acl"
+	"github.com/rlserver/rlserver/ops/buckets"
+	"github.com/rlserver/rlserver/policy/envoyconfig"
+	"github.com/rlserver/rlserver/report/activity"
 	"github.com/rlserver/rlserver/state"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/rlserver/rlserver/internal/decide"
-	"github.com/rlserver/rlserver/internal/owner"
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/decide/owner"
 )
 
 // ErrTimedOut is the error of a forwarded request whose outcome is unknown.

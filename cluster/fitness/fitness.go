@@ -1,0 +1,140 @@
+// Package fitness judges what ails the nodes of a cluster, and what to do about it. Every member calls Judge about
+// once a second, and a gateway for each report. Package cluster measures and acts, and package admin shows the verdicts.
+//
+// Judge reads no clock and changes nothing. Each kind of ailment is a row in it, with a file of its own.
+package fitness
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rlserver/rlserver/report/activity"
+)
+
+// Report is what a member tells the others in each round, as JSON. The lists have IDs.
+type Report struct {
+	Slow     []string `json:"slow,omitempty"`     // the members that run, but keep answering pings late or not at all
+	Silent   []string `json:"silent,omitempty"`   // those from which it hears nothing
+	Uncalled []string `json:"uncalled,omitempty"` // those that call it, but are not alive to it
+
+	AutoDrain bool   `json:"auto_drain"`
+	CPU       CPUUse `json:"cpu"` // zero if the member does not report its load
+	Memory    int64  `json:"memory"`
+	MaxMemory int64  `json:"max_memory"`
+
+	// A member that nobody can call gets no Raft log, and learns of its drain from these fields.
+	Applied uint64 `json:"applied"`
+	Drained string `json:"drained,omitempty"` // an ID
+
+	Late      []string       `json:"late,omitempty"` // those that keep answering its requests late or not at all
+	HasLeader bool           `json:"has_leader,omitempty"`
+	Policies  uint64         `json:"policies,omitempty"` // the Raft log index of the last change of policies, records or domains, or 0
+	Owners    uint64         `json:"owners,omitempty"`   // that of the last change of a slot's owner
+	Syncs     activity.Syncs `json:"syncs,omitzero"`
+}
+
+// Member is a member as the judging node sees it.
+type Member struct {
+	ID, Name string
+	Run      uint64 // changes at each start
+	Slots    int
+
+	Up    bool // it has not been declared down
+	Alive bool // it answers the judging node's calls
+	Votes bool
+	Takes bool // it accepts slots
+
+	Drains    bool   // an operator has drained it
+	Slow      bool   // the leader has drained it
+	TimesSlow uint64 // how often that has begun in this run
+}
+
+// Cluster is what one member or gateway knows.
+type Cluster struct {
+	ID, Name   string // of the judging node, which need not be among Members
+	Multiplier int    // --raft-multiplier
+
+	Members []Member
+	Reports map[string]*Report // the recent ones by ID, always with that of the judging node
+
+	// A node judges only its own date and state, because the rest of its knowledge may rest on them.
+	Date         activity.WrongDate
+	DateOutvoted bool                 // a majority agrees on a date that is far from its own
+	WaitForDate  []activity.WrongDate // other nodes, which nobody asks for their verdicts if they have never registered
+	Difference   activity.Difference
+}
+
+func (c *Cluster) own() *Report { return c.Reports[c.ID] }
+
+func (c *Cluster) scaled(d time.Duration) time.Duration { return d * time.Duration(c.Multiplier) }
+
+// member returns the member with this ID, or the zero value.
+func (c *Cluster) member(id string) Member {
+	if i := slices.IndexFunc(c.Members, func(m Member) bool { return m.ID == id }); i >= 0 {
+		return c.Members[i]
+	}
+	return Member{}
+}
+
+// Judgment is the result of Judge. The zero value says that all nodes are fit.
+type Judgment struct {
+	Verdicts []activity.Verdict
+
+	// NoSuccessors has the IDs of the members to which no leader should hand over.
+	NoSuccessors []string
+	// LeftWith is the date for which the judging node has given its slots away, if its field Left is true.
+	LeftWith activity.WrongDate
+
+	// Every member keeps these times, so that a new leader goes on where the old one has left off.
+	slow, well, outvoted, unreached streak
+	// policies is the highest Report.Policies so far, because a member that restarts may forget its own.
+	policies uint64
+}
+
+// Judge returns the verdicts. before is its last result, from which it knows how long each ailment has lasted.
+// now must be monotonic.
+func Judge(c *Cluster, before *Judgment, now time.Time) *Judgment {
+	j := &Judgment{
+		slow: before.slow, well: before.well, outvoted: before.outvoted, unreached: before.unreached, LeftWith: before.LeftWith,
+	}
+	j.judgeState(c)
+	j.judgeDates(c, now)
+	j.judgePolicies(c, before, now)
+	j.judgeDisks(c)
+	j.judgeSpeed(c, now)
+	return j
+}
+
+func (j *Judgment) add(v activity.Verdict) { j.Verdicts = append(j.Verdicts, v) }
+
+// Demands returns the first verdict that demands an action about the node with this name, or nil.
+func (j *Judgment) Demands(name string, action activity.Actions) *activity.Verdict {
+	for i := range j.Verdicts {
+		if v := &j.Verdicts[i]; v.Node == name && v.Do.Has(action) {
+			return v
+		}
+	}
+	return nil
+}
+
+// Uncalled reports whether most members cannot call the one with this name.
+func (j *Judgment) Uncalled(name string) bool {
+	return slices.ContainsFunc(j.Verdicts, func(v activity.Verdict) bool { return v.Node == name && v.Cause == activity.ClosedPort })
+}
+
+// streak measures for how long something has been true of the same member. It begins again with the member's
+// restart, drain or undrain.
+type streak struct {
+	holds bool
+	of    Member
+	since time.Time
+}
+
+// observe returns the length of the streak, which is 0 if holds is false.
+func (s *streak) observe(m Member, holds bool, now time.Time) time.Duration {
+	goesOn := holds && s.holds && m.Run == s.of.Run && m.Slow == s.of.Slow
+	if !goesOn {
+		*s = streak{holds, m, now}
+	}
+	return now.Sub(s.since)
+}

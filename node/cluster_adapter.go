@@ -1,0 +1,115 @@
+package node
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/rlserver/rlserver/cluster"
+	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/state"
+)
+
+// clusterAdapter adapts cluster.Node to commands.Cluster.
+type clusterAdapter struct {
+	*cluster.Node
+
+	mode string
+	name string
+}
+
+// Nodes implements commands.Cluster. It returns the cluster's members, each with the number of
+// slots that it owns.
+func (c clusterAdapter) Nodes() []commands.NodeInfo { return nodeInfos(c.Members(), c.slots) }
+
+// nodeInfos describes members. owned returns the number of slots of the member with an ID.
+func nodeInfos(members []cluster.Member, owned func(id string) int) (nodes []commands.NodeInfo) {
+	for _, m := range members {
+		seen := adminMember(m, owned(m.ID))
+		nodes = append(nodes, commands.NodeInfo{
+			Name: m.Name, ID: m.ID, Addr: m.Addr, BusAddr: m.BusAddr,
+			Role: seen.Role(), State: stateOf(m), Slots: int(seen.Slots), Epoch: m.Epoch,
+		})
+	}
+	return nodes
+}
+
+func stateOf(m cluster.Member) string {
+	switch {
+	case !m.Alive:
+		return activity.StateUnreachable
+	case m.Draining():
+		return activity.StateDraining
+	}
+	return activity.StateAlive
+}
+
+// Change implements commands.Cluster. It applies a membership change, such as add, remove or drain,
+// to the named node and passes the result to done.
+func (c clusterAdapter) Change(change commands.NodeChange, name string, done func(error)) {
+	switch change {
+	case commands.NodeAdd:
+		c.Add(name, done)
+	case commands.NodeRemove:
+		c.Remove(name, done)
+	case commands.NodePromote:
+		c.Promote(name, done)
+	case commands.NodeDrain, commands.NodeUndrain:
+		c.SetDrain(name, change == commands.NodeDrain, done)
+	case commands.NodeForceWithdraw:
+		c.ForceWithdraw(name, done)
+	default:
+		done(fmt.Errorf("change %d is unknown", change))
+	}
+}
+
+// standalone reports whether the node runs alone, without a bus (the connections between nodes).
+// The node then owns all slots, although the Raft log assigns none.
+func (c clusterAdapter) standalone() bool { return c.BusAddr() == "" }
+
+// slots returns how many slots a member owns.
+func (c clusterAdapter) slots(id string) int {
+	if c.standalone() {
+		return state.Slots
+	}
+	return c.Owned(id)
+}
+
+// Slots implements commands.Cluster. It returns the slot ranges and their owners. A standalone node
+// owns all slots.
+func (c clusterAdapter) Slots() []commands.SlotRange {
+	if c.standalone() {
+		return []commands.SlotRange{{First: 0, Last: state.Slots - 1, Owner: c.name, Version: decide.StandaloneVersion}}
+	}
+	return slotRanges(c.Node.Slots())
+}
+
+func slotRanges(all []cluster.SlotRange) (ranges []commands.SlotRange) {
+	for _, r := range all {
+		ranges = append(ranges, commands.SlotRange{First: r.First, Last: r.Last, Owner: r.Owner.Name, Replica: r.Replica, Version: r.Owner.Version})
+	}
+	return ranges
+}
+
+// Status implements commands.Cluster. It returns the fields of RL.CLUSTER.STATUS in display order.
+func (c clusterAdapter) Status() []commands.Field {
+	fields := []commands.Field{{Name: "mode", Value: c.mode}}
+	for _, f := range c.Node.Status() {
+		fields = append(fields, commands.Field(f))
+	}
+	return append(fields, commands.Field{Name: "slots_owned", Value: strconv.Itoa(c.slots(c.ID()))})
+}
+
+// nodeChanges returns ops.Core.NodeChanges.
+func nodeChanges(c commands.Cluster) map[string]ops.NodeChange {
+	with := func(change commands.NodeChange) ops.NodeChange {
+		return func(name string, done func(error)) { c.Change(change, name, done) }
+	}
+	return map[string]ops.NodeChange{
+		"drain":   with(commands.NodeDrain),
+		"undrain": with(commands.NodeUndrain),
+		"remove":  with(commands.NodeRemove),
+	}
+}

@@ -1,0 +1,199 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/rlserver/rlserver/ops/acl"
+	"github.com/rlserver/rlserver/resp"
+)
+
+// validate checks the settings and returns all mistakes in one error. It stores the secrets and
+// certificates that it reads in c, so that the node uses exactly the contents that were checked.
+// The lists of the checks may contain nil, which errors.Join drops.
+func (c *Config) validate() error {
+	errs := append(c.checkBounds(), c.checkSecrets()...)
+	var err error
+	c.userList, err = c.readUserList()
+	errs = append(errs, err)
+	errs = append(errs, c.checkListeners(c.userList.users)...)
+	errs = append(errs, c.checkTLS()...)
+	errs = append(errs, c.checkTokens())
+	errs = append(errs, c.Cluster.validate(c.Addr)...)
+	errs = append(errs, c.checkSameAddresses()...)
+	return errors.Join(errs...)
+}
+
+// MinMemory is the minimum of --max-memory.
+const MinMemory Bytes = 1 << 20
+
+// minTimeout is the smallest nonzero --idle-timeout, --command-timeout or --write-timeout. Without
+// a minimum, a typo such as 1ms for 1m would lock out all clients, including the operator.
+const minTimeout = 100 * time.Millisecond
+
+func (c *Config) checkBounds() (errs []error) {
+	bad := func(format string, a ...any) { errs = append(errs, fmt.Errorf(format, a...)) }
+	if c.MaxMemory < MinMemory {
+		bad("--max-memory must be at least 1mb, got %s", c.MaxMemory.String())
+	}
+	if c.SweepIdle < 0 {
+		bad("--sweep-idle must not be negative, got %s", c.SweepIdle)
+	}
+	if c.MaxKey < 1 || c.MaxKey > 64<<10 {
+		bad("--max-key must be 1 to 65536 bytes, got %d", c.MaxKey)
+	}
+	if c.maxLog < 1 || c.maxLog > 100_000_000 {
+		bad("--max-log must be 1 to 100000000 units, got %d", c.maxLog)
+	}
+	if c.ShutdownDelay < 0 {
+		bad("--shutdown-delay must not be negative, got %s", c.ShutdownDelay)
+	}
+	if c.DrainTimeout < 0 {
+		bad("--drain-timeout must not be negative, got %s", c.DrainTimeout)
+	}
+	for _, timeout := range []struct {
+		flag string
+		time.Duration
+	}{
+		{"idle-timeout", c.idleTimeout},
+		{"command-timeout", c.commandTimeout},
+		{"write-timeout", c.writeTimeout},
+		{"grpc-max-connection-age", c.GRPCMaxAge},
+	} {
+		if timeout.Duration > 0 && timeout.Duration < minTimeout {
+			bad("--%s must be at least %s, got %s", timeout.flag, minTimeout, timeout.Duration)
+		}
+	}
+	if c.LogFormat != "text" && c.LogFormat != "json" {
+		bad("--log-format must be text or json, got %q", c.LogFormat)
+	}
+	sockets := c.Server(func() int64 { return 0 })
+	sockets.Handler = struct{ resp.Handler }{}
+	return append(errs, sockets.Validate())
+}
+
+// checkSecrets checks the password settings, but not the contents of their files. It
+// refuses empty values, because an unset shell variable would leave the server open.
+func (c *Config) checkSecrets() (errs []error) {
+	bad := func(format string, a ...any) { errs = append(errs, fmt.Errorf(format, a...)) }
+	for _, secret := range []struct {
+		flag  string
+		value *secretValue
+	}{{"password", &c.password}, {"admin-password", &c.adminPassword}} {
+		direct, fromFile := c.IsSet(secret.flag), c.IsSet(secret.flag+"-file")
+		if direct && fromFile {
+			bad("--%s and --%s-file cannot be combined", secret.flag, secret.flag)
+		}
+		if direct {
+			_, err := ParsePassword(string(*secret.value), "--"+secret.flag)
+			errs = append(errs, err)
+		}
+	}
+	for _, name := range []string{"password-file", "admin-password-file", "acl-file"} {
+		if c.IsSet(name) && c.flagSet.Lookup(name).Value.String() == "" {
+			bad("--%s has no value; name a file or remove the setting", name)
+		}
+	}
+	return errs
+}
+
+// checkListeners refuses listen addresses that are invalid, or that other machines could use
+// without authentication. The server then does not start. This differs from Redis' protected mode,
+// which listens and then rejects such clients.
+func (c *Config) checkListeners(users *acl.Users) (errs []error) {
+	if c.Addr+c.TLSAddr+c.HTTPAddr+c.GRPCAddr == "" && !c.embedded {
+		errs = append(errs, errors.New("--addr and --tls-addr are both empty, as are --http-addr and --grpc-addr: no client could connect"))
+	}
+	if c.GRPCAddr != "" && c.embedded {
+		errs = append(errs, errors.New("--grpc-addr is not a setting of an embedded server, which does not link gRPC: "+
+			"run the rlserver command for Envoy"))
+	}
+	if c.AnonymousProxies && c.HTTPAddr+c.GRPCAddr == "" {
+		errs = append(errs, errors.New("--anonymous-proxies needs --http-addr or --grpc-addr"))
+	}
+	mutual := c.tlsCA != ""
+	for _, listener := range []struct {
+		flag, addr, without string
+		safe                bool // every client must present a certificate
+	}{
+		{"addr", c.Addr, "serve the network on --tls-addr with --tls-ca (client certificates)", false},
+		{"tls-addr", c.TLSAddr, "ask for client certificates with --tls-ca", mutual},
+		{"admin-addr", c.AdminAddr, "ask for client certificates with --admin-tls and --tls-ca", mutual && c.AdminTLS},
+		{"http-addr", c.HTTPAddr, "ask for client certificates with --http-tls and --tls-ca", mutual && c.HTTPTLS},
+		{"grpc-addr", c.GRPCAddr, "ask for client certificates with --grpc-tls and --tls-ca", mutual && c.GRPCTLS},
+	} {
+		if listener.addr == "" {
+			continue
+		}
+		host, ok := hostOf(listener.addr)
+		switch {
+		case !ok:
+			errs = append(errs, fmt.Errorf("--%s %q is not a valid host:port", listener.flag, listener.addr))
+		case !IsLoopback(host) && !listener.safe && users != nil && !users.Protected():
+			errs = append(errs, fmt.Errorf("--%s %s would be open to the network without a password: set "+
+				"--password-file or --acl-file, or listen on a loopback address such as 127.0.0.1, or %s", listener.flag, listener.addr, listener.without))
+		}
+	}
+	return errs
+}
+
+// checkSameAddresses refuses two listeners with the same address.
+func (c *Config) checkSameAddresses() (errs []error) {
+	names := []string{"addr", "tls-addr", "http-addr", "grpc-addr"}
+	// Check --admin-addr only if the user set it. A conflict with its default is only a warning.
+	if c.IsSet("admin-addr") {
+		names = append(names, "admin-addr")
+	}
+	if c.Cluster.IsMember() {
+		names = append(names, "bus-addr")
+	}
+	used := map[string]string{}
+	for _, name := range names {
+		addr := c.flagSet.Lookup(name).Value.String()
+		if other := used[addr]; other != "" && addr != "" && !strings.HasSuffix(addr, ":0") {
+			errs = append(errs, fmt.Errorf("--%s and --%s are both %s; each needs its own port", name, other, addr))
+		}
+		used[addr] = name
+	}
+	return errs
+}
+
+// checkTLS checks that the TLS flags fit together. If a listener uses TLS, checkTLS also loads the
+// server certificate into c.certs.
+func (c *Config) checkTLS() (errs []error) {
+	bad := func(format string, a ...any) { errs = append(errs, fmt.Errorf(format, a...)) }
+	var users []string // the flags that need the certificate
+	if c.TLSAddr != "" {
+		users = append(users, "--tls-addr")
+	}
+	for _, listener := range []struct {
+		name, addr string
+		secure     bool
+	}{{"admin", c.AdminAddr, c.AdminTLS}, {"http", c.HTTPAddr, c.HTTPTLS}, {"grpc", c.GRPCAddr, c.GRPCTLS}} {
+		if !listener.secure {
+			continue
+		}
+		users = append(users, "--"+listener.name+"-tls")
+		if listener.addr == "" {
+			bad("--%s-tls needs --%s-addr", listener.name, listener.name)
+		}
+	}
+	if len(users) == 0 {
+		if c.tlsCert != "" || c.tlsKey != "" || c.tlsCA != "" {
+			bad("--tls-cert, --tls-key and --tls-ca need --tls-addr, --http-tls, --grpc-tls or --admin-tls")
+		}
+		return errs
+	}
+	if c.tlsCert == "" || c.tlsKey == "" {
+		bad("TLS (%s) needs --tls-cert and --tls-key", strings.Join(users, ", "))
+		return errs
+	}
+	certs, err := newListenerCert(c.tlsCert, c.tlsKey, c.tlsCA)
+	if err != nil {
+		return append(errs, err)
+	}
+	c.certs = certs
+	return errs
+}

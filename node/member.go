@@ -1,0 +1,163 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"net"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/rlserver/rlserver/cluster"
+	"github.com/rlserver/rlserver/cluster/slotstore"
+	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/internal/base/disktime"
+	"github.com/rlserver/rlserver/internal/base/polled"
+	"github.com/rlserver/rlserver/node/config"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/state"
+)
+
+// openMember opens the data directory of a cluster member or of a standalone node,
+// which is the only member of its own Raft cluster.
+func (n *Node) openMember(ctx context.Context) (r role, err error) {
+	cfg := n.cfg
+	collect := state.ForDisk
+	if cfg.Cluster.IsMember() {
+		collect |= state.ForReplica
+	}
+	if n.buckets, err = newBuckets(cfg.MaxMemory, cfg.SweepIdle, cfg.Bounds().MaxLog, collect); err != nil {
+		return r, err
+	}
+	slots := slotstore.New(n.buckets, n.now)
+	dir := filepath.Join(cfg.Cluster.Dir, "buckets")
+	persister := slotstore.NewPersister(slots, slotstore.DiskConfig{
+		Dir: dir, FS: n.opts.Platform.Files(dir), Node: cfg.NodeName, Sync: cfg.Sync, Reserve: int64(cfg.DiskReserve), Log: n.log,
+		Probed: n.opts.Platform.Files(cfg.Cluster.Dir), Now: n.opts.Platform.Now,
+		MayOpen: n.clock.Compared(), BeforeLoad: n.fitDateToFiles,
+	})
+	copies := slotstore.NewCopies(persister)
+	member, err := n.openCluster(ctx, slots, persister, copies)
+	if err != nil {
+		return r, err
+	}
+	n.member, n.persister, n.policies, n.closeCluster = member, persister, member.Policies(), sync.OnceValue(member.Close)
+	n.cluster = member
+	n.records = member.Records()
+	n.domains = member.Domains()
+	n.buckets.KeepCounts(member.Policies().View) // first, because loading may evict
+	persister.Start(member.Returns())
+	n.buckets.KeepStrict(func(bucket []byte) bool { return n.policies.View().Strict(bucket) })
+
+	r.engine = decide.Config{Disk: persister, Loading: n.loading, Safeguard: member.Safeguard}
+	r.commands = commands.Config{
+		Cluster:     clusterAdapter{member, cfg.Cluster.Mode(), cfg.NodeName},
+		Persistence: diskAdapter{persister, cfg.SyncName()},
+	}
+	if !cfg.Cluster.IsMember() {
+		r.engine.Ownership = standaloneOwnership{decide.Standalone{Node: cfg.NodeName}, slots}
+		return r, nil
+	}
+	if n.fallback, err = newBuckets(min(max(cfg.MaxMemory/16, config.MinMemory), maxFallbackMemory), cfg.SweepIdle, cfg.Bounds().MaxLog, 0); err != nil {
+		return r, err
+	}
+	r.engine.Ownership = clusterOwnership{member}
+	r.engine.LacksCopy = func(slot uint16) bool { return member.LacksCopy(slot) && !copies.Fills(slot) }
+	r.engine.Outdated = member.Outdated
+	r.engine.Preloader = memberBuckets{n.buckets, member}
+	r.engine.Forwarding = n.forwarding(member, n.fallback)
+	r.engine.Forwarding.InHandover = member.Moves
+	r.engine.Forwarding.HasCopy = member.HasCopy
+	if cfg.Cluster.Redirect {
+		r.commands.Redirect = member.Redirect
+	}
+	return r, nil
+}
+
+// openCluster locks the data directory and starts Raft.
+//
+// A member with neither a client listener nor --announce-addr registers an empty client
+// address. Other members then forward requests for its slots instead of replying MOVED.
+func (n *Node) openCluster(
+	ctx context.Context, slots *slotstore.Store, persister *slotstore.Persister, copies *slotstore.Copies,
+) (member *cluster.Node, err error) {
+	cfg, platform := n.cfg, n.opts.Platform
+	handover := slotstore.NewHandover(persister)
+	var opened atomic.Pointer[cluster.Node] // a handover may arrive before Open has returned
+	handover.SenderStops = func(epoch uint64) bool {
+		stops := func(m cluster.Member) bool { return m.Epoch == epoch && m.Leaves }
+		return opened.Load() != nil && slices.ContainsFunc(opened.Load().Members(), stops)
+	}
+	c := cluster.Config{
+		Dir: cfg.Cluster.Dir, Name: cfg.NodeName, Addr: cmp.Or(cfg.Cluster.AnnounceAddr, n.Addr()),
+		Voters: cfg.Cluster.Voters, Multiplier: cfg.Cluster.RaftMultiplier, Bounds: cfg.Bounds(),
+		AutoReplace: cfg.Cluster.AutoReplace, AutoRemove: cfg.Cluster.AutoRemove, Zone: cfg.Cluster.FailureZone,
+		Shared: cfg.Cluster.IsMember(), Counts: &slotstore.Replication{Store: slots}, Copies: copies,
+		Copy: handover.Copy, Receive: handover.Receive, Weigh: handover.Weigh, Moved: n.handovers.observe,
+		Now: platform.Now, Boottime: platform.Boottime, Serving: platform.Serving, Storing: platform.Storing,
+		ForwardTimeout: platform.ForwardTimeout, Rand: rand.Reader, Log: n.log,
+		Clock: n.clock, Fatal: n.Fail, Observe: n.observeMembers, NewPolicies: func() { n.buckets.NotePlans(n.now()) },
+	}
+	c.AutoDrain = func() activity.Resources {
+		buckets := n.buckets.Stats()
+		return activity.Resources{
+			Memory: buckets.MemoryBytes, MaxMemory: buckets.MaxMemory, CPU: platform.CPU(), Cores: cores, AutoDrain: cfg.Cluster.AutoDrain,
+		}
+	}
+	c.LogTimer = disktime.New(platform.Now)
+	c.Syncs = syncsOf(persister, c.LogTimer)
+	if c.Shared {
+		if c.Bus, err = n.openBus(ctx); err != nil {
+			return nil, err
+		}
+	}
+	member, err = cluster.Open(c)
+	opened.Store(member)
+	if err != nil && c.Bus != nil {
+		err = errors.Join(err, c.Bus.Listener.Close())
+	}
+	return member, err
+}
+
+// openBus listens for connections from other nodes, and returns the settings for this traffic (the
+// bus).
+func (n *Node) openBus(ctx context.Context) (*cluster.BusConfig, error) {
+	c := &n.cfg.Cluster
+	addr, err := c.BusAddr(n.cfg.Addr)
+	if err != nil {
+		return nil, err
+	}
+	listener, err := n.listen(ctx, "bus-addr", addr)
+	if err != nil {
+		return nil, err
+	}
+	return &cluster.BusConfig{
+		Listener:    listener,
+		Addr:        cmp.Or(c.AnnounceBusAddr, listener.Addr().String()),
+		Credentials: c.Credentials,
+		Dial:        n.dialBus,
+		Adopt:       n.adoptBus,
+		Events:      n.watchBus(busEvents(n.log)),
+		Join:        c.Join(),
+		Peers:       c.Peers(),
+		Found:       c.BootstrapsAlone(),
+	}, nil
+}
+
+func (n *Node) dialBus(ctx context.Context, addr string) (net.Conn, error) {
+	return n.opts.Platform.Dial(ctx, "tcp", addr)
+}
+
+// adoptBus moves a connection for forwarded requests to an event loop. The bus starts before the loops'
+// server exists, so adoptBus waits for that.
+func (n *Node) adoptBus(nc net.Conn) polled.Socket {
+	<-n.assembled
+	if n.sockets == nil {
+		return nil
+	}
+	return n.sockets.Adopt(nc)
+}

@@ -1,0 +1,195 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/internal/base/yield"
+	"github.com/rlserver/rlserver/policy/envoyconfig"
+	"github.com/rlserver/rlserver/proxy/access"
+	"github.com/rlserver/rlserver/proxy/httpapi"
+	"github.com/rlserver/rlserver/proxy/intake"
+	"github.com/rlserver/rlserver/proxy/token"
+	"github.com/rlserver/rlserver/resp/server"
+)
+
+// EnvoyConfig is envoy.Config, which documents the fields. This package does not import package
+// envoy, so that a program that embeds a node does not link gRPC.
+type EnvoyConfig struct {
+	Engine  *decide.Engine
+	Tokens  *token.Verifier
+	Domains func() *envoyconfig.Set
+	Access  access.Func
+	Ready   func() error
+	Log     *slog.Logger
+	OnReply func(route string, status int)
+
+	OnRefusal access.Observer
+	OnMistake access.MistakeObserver
+
+	CommandTimeout, WriteTimeout func() time.Duration
+	MaxConnectionAge             time.Duration
+}
+
+// Envoy is the part of *envoy.Server that a node uses.
+type Envoy interface {
+	protocolServer
+	// JSON answers the body of POST /json.
+	JSON(ctx context.Context, user access.User, body io.Reader, size int64) (status int, reply []byte, err error)
+	// Answers returns the counts of answers, sorted by domain and rule.
+	Answers() []envoyconfig.AnswerCount
+}
+
+// protocolServer is an HTTP or gRPC server.
+type protocolServer interface {
+	// Serve accepts connections until Shutdown.
+	Serve(l net.Listener) error
+	// Shutdown waits for the requests in flight. If ctx ends first, it closes their connections.
+	Shutdown(ctx context.Context) error
+}
+
+// proxyPort is --http-addr or --grpc-addr, with its server and its counters.
+type proxyPort struct {
+	protocol string         // "http" or "grpc", as in the names of the flags
+	listener net.Listener   // nil if the address is not set
+	server   protocolServer // may be nil
+	intake   *intake.Intake
+
+	authFailures, handshakeFailures atomic.Uint64
+}
+
+// proxyServers holds the servers that decide for proxies and other HTTP or gRPC callers.
+type proxyServers struct {
+	http, grpc proxyPort
+	envoy      Envoy // serves gRPC and POST /json; nil if neither is served
+}
+
+func (p *proxyServers) ports() []*proxyPort { return []*proxyPort{&p.http, &p.grpc} }
+
+// listenForProxies opens --http-addr and --grpc-addr. The caller must shut n.proxies down, even after an error.
+func (n *Node) listenForProxies(ctx context.Context) (err error) {
+	p := &n.proxies
+	p.http.protocol, p.grpc.protocol = "http", "grpc"
+	p.http.intake, p.grpc.intake = intake.New(false, yield.ToSockets), intake.New(true, yield.ToSockets)
+	if p.http.listener, err = n.listen(ctx, "http-addr", n.cfg.HTTPAddr); err != nil {
+		return err
+	}
+	p.grpc.listener, err = n.listen(ctx, "grpc-addr", n.cfg.GRPCAddr)
+	return err
+}
+
+// newProxyServers creates the servers for the open listeners. They accept no connection until
+// Node.run calls serve.
+func (n *Node) newProxyServers() error {
+	p := &n.proxies
+	if p.grpc.listener != nil && n.opts.NewEnvoy == nil {
+		return errors.New("--grpc-addr needs Options.NewEnvoy")
+	}
+	if p.http.listener == nil && p.grpc.listener == nil {
+		return nil
+	}
+	n.tokens = n.newVerifier()
+	c := httpapi.Config{
+		Engine: n.engine, Tokens: n.tokens, Ready: n.stats.Ready, Log: n.log, OnReply: n.stats.replies.add,
+		OnRefusal:      n.refusalsOf(&p.http),
+		OnMistake:      n.noteMistake,
+		CommandTimeout: func() time.Duration { return n.server.tuning.Load().CommandTimeout },
+		WriteTimeout:   func() time.Duration { return n.server.tuning.Load().WriteTimeout },
+	}
+	if n.opts.NewEnvoy != nil {
+		p.envoy = n.opts.NewEnvoy(EnvoyConfig{
+			Engine: c.Engine, Tokens: c.Tokens, Domains: n.domains.View, Access: n.guard(&p.grpc, n.cfg.GRPCTLS, "h2", ""),
+			Ready: c.Ready, Log: c.Log, OnReply: c.OnReply, CommandTimeout: c.CommandTimeout, WriteTimeout: c.WriteTimeout,
+			OnRefusal: n.refusalsOf(&p.grpc), OnMistake: c.OnMistake, MaxConnectionAge: n.cfg.GRPCMaxAge,
+		})
+		p.grpc.server, c.Envoy = p.envoy, p.envoy.JSON
+	}
+	c.Access = n.guard(&p.http, n.cfg.HTTPTLS, "http/1.1", httpRefusal)
+	p.http.server = httpapi.New(c)
+	return nil
+}
+
+// guard wraps the port's listener for the connection limits and, if secure is set, for TLS with the
+// protocol name alpn. It returns the check of the port's callers. A connection without TLS that
+// exceeds a limit receives refusal.
+func (n *Node) guard(port *proxyPort, secure bool, alpn, refusal string) access.Func {
+	if secure {
+		refusal = ""
+	}
+	flag := port.flag()
+	limited := &limitedListener{
+		Listener:  port.listener,
+		intake:    port.intake,
+		watch:     n.watchPort(port, secure),
+		admit:     func(conn net.Conn) *server.Guest { return n.sockets.Admit(conn, server.Reason(port.protocol), refusal) },
+		protected: func() bool { return n.users.Current().Protected() },
+		failed: func(err error) {
+			n.stats.acceptErrors.Add(1)
+			n.log.Error("cannot accept connections", "listener", flag, "err", err)
+		},
+	}
+	if port.listener != nil {
+		port.listener = limited
+	}
+	if secure {
+		failed := func(addr string, err error) {
+			port.handshakeFailures.Add(1)
+			limited.watch.failed(addr, err)
+			n.log.Warn("TLS handshake failed", "listener", flag, "addr", addr, "err", handshakeError(err))
+		}
+		port.listener = httpsListener{tls.NewListener(limited, n.cfg.ServerTLS(alpn)), limited.watch.tlsFlag, n.cfg.HandshakeTimeout, failed, limited.watch}
+	}
+	logFailure := func(user, addr string) {
+		port.authFailures.Add(1)
+		n.log.Warn("authentication failed", "listener", flag, "user", oneLine(user), "addr", addr)
+	}
+	return basicAuth{
+		users: n.users.Current, anonymous: n.cfg.AnonymousProxies,
+		succeeded: limited.authenticated, failed: logFailure, spare: n.spareLoginsAt("on --" + port.flag()),
+	}.check
+}
+
+// flag returns the name of the flag that sets the port's address.
+func (p *proxyPort) flag() string { return p.protocol + "-addr" }
+
+// serve accepts connections in the background. For each listener that stops, ended
+// receives an error.
+func (p *proxyServers) serve(tasks *sync.WaitGroup, ended chan<- error) {
+	for _, port := range p.ports() {
+		if port.listener != nil {
+			tasks.Go(func() {
+				if err := port.server.Serve(port.listener); err != nil {
+					ended <- fmt.Errorf("--%s: %w", port.flag(), err)
+				}
+			})
+		}
+	}
+}
+
+// shutdown closes the listeners, and lets the requests in flight finish until ctx ends. It can be
+// called again.
+func (p *proxyServers) shutdown(ctx context.Context) error {
+	var stopping sync.WaitGroup
+	errs := make([]error, len(p.ports()))
+	for i, port := range p.ports() {
+		stopping.Go(func() {
+			if port.server != nil {
+				errs[i] = port.server.Shutdown(ctx)
+			}
+			if port.listener != nil {
+				_ = port.listener.Close() // the server has closed it, unless it never served
+			}
+		})
+	}
+	stopping.Wait()
+	return errors.Join(errs...)
+}

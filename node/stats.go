@@ -1,0 +1,218 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rlserver/rlserver/admin"
+	"github.com/rlserver/rlserver/commands"
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/node/config"
+	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/resp/server"
+	"github.com/rlserver/rlserver/state"
+)
+
+// nodeStats collects the numbers for the metrics and the status page. It counts the
+// events that no other component counts.
+type nodeStats struct {
+	node *Node
+
+	latency         admin.Latency // how long decisions take
+	refused, closed reasonCounts
+	replies         replyCounts
+	givenUp         givenUpWatch
+	lastBackup      atomic.Uint64 // see ops.Core.LastBackup
+	acceptErrors    atomic.Uint64
+	panics          atomic.Uint64
+	authFailures    atomic.Uint64 // failed logins of Redis clients
+
+	redisHandshakes, httpHandshakes atomic.Uint64 // failed TLS handshakes
+
+	serving atomic.Bool  // the node accepts clients and is not stopping
+	diskLow atomic.Bool  // the data directory has less free space than --disk-reserve
+	sweptAt atomic.Int64 // start of the last sweep, in Unix nanoseconds; 0 until the sweeps begin
+	evicted atomic.Int64 // buckets evicted up to the last sweep
+}
+
+var _ admin.Node = (*nodeStats)(nil)
+
+func newNodeStats(n *Node) *nodeStats {
+	ns := &nodeStats{node: n}
+	ns.refused.init(server.ReasonClients, server.ReasonPerAddr, server.ReasonShutdown)
+	ns.closed.init(server.ReasonPeer, server.ReasonQuit, server.ReasonProtocol, server.ReasonStranger, server.ReasonPanic, server.ReasonIdle,
+		server.ReasonCommand, server.ReasonWrite, server.ReasonHandshake, server.ReasonKilled, server.ReasonShutdown)
+	return ns
+}
+
+// Snapshot implements admin.Node. It returns the node's identity and current statistics.
+func (ns *nodeStats) Snapshot() admin.Snapshot {
+	info := ns.node.server.Describe()
+	buckets := ns.node.buckets.Stats()
+	engine := ns.node.engine.Stats()
+	s := admin.Snapshot{
+		Version: info.Version, Node: info.Node, StartedAt: info.StartedAt,
+		Latency:  ns.latency.Histogram(),
+		Replaced: engine.UnknownOutcomes, KeysTooLong: engine.KeysTooLong, LogsTooLarge: engine.LogsTooLarge,
+		Remembered: engine.CachedDenials,
+
+		Clients: info.Clients, MaxClients: info.MaxClients,
+		Accepted: uint64(info.Accepted), Refused: ns.refused.counts(), Closed: ns.closed.counts(),
+		AcceptErrors: ns.acceptErrors.Load(), Panics: ns.panics.Load(), AuthFailures: ns.authFailures.Load(),
+		HandshakeFailures: []admin.Count{{Name: "http", N: ns.httpHandshakes.Load()}, {Name: "redis", N: ns.redisHandshakes.Load()}},
+		CertificatesEnd:   certificateExpiries(ns.node.cfg),
+		BytesRead:         uint64(info.BytesRead), BytesWritten: uint64(info.BytesWritten),
+
+		SlotsOwned: state.Slots, Slots: state.Slots,
+		Keys: buckets.Keys + buckets.PolicyKeys, Specs: buckets.Specs,
+		MemoryBuckets: buckets.MemoryBytes, MemoryLimit: buckets.MaxMemory,
+		MemoryHeap: info.MemoryHeap, MemoryRSS: info.MemoryRSS,
+		EvictedFull: uint64(buckets.EvictedFull), EvictedNotFull: uint64(buckets.EvictedNotFull), EvictedCopies: uint64(buckets.EvictedCopies),
+		NoRoom: uint64(buckets.NoRoom), Swept: uint64(buckets.Swept), Sweeps: uint64(buckets.Sweeps),
+		Conversions: uint64(buckets.Conversions), EvictedCustomers: uint64(buckets.EvictedCustomers),
+
+		Policies: admin.PolicyCount(ns.node.engine.PolicyTotals()),
+	}
+	for _, how := range []policy.OnError{policy.OnErrorClosed, policy.OnErrorError, policy.OnErrorLocal, policy.OnErrorOpen} {
+		s.Fallbacks = append(s.Fallbacks, admin.Count{Name: config.FallbackName(how), N: engine.Fallbacks[how]})
+	}
+	for fate, n := range engine.FallbackUnits {
+		s.FallbackUnits = append(s.FallbackUnits, admin.Count{Name: decide.UnitFate(fate).String(), N: n})
+	}
+	addGiveBacks(&s, &engine)
+	if ns.node.member != nil {
+		s.Cluster = clusterSnapshot(ns.node.member, ns.node.cfg.Cluster.Mode())
+		s.Cluster.Copies = buckets.Copies
+		if ns.node.cfg.Cluster.IsMember() {
+			s.SlotsOwned = int64(ns.node.member.Owned(ns.node.member.ID()))
+		}
+	}
+	if ns.node.gateway != nil {
+		s.Cluster, s.SlotsOwned = gatewaySnapshot(ns.node.gateway), 0
+	}
+	s.Cluster.Risks = ns.node.cluster.Risks()
+	if ns.node.persister != nil {
+		s.Disk = diskMetrics(ns.node.persister)
+		s.Handovers = ns.node.handovers.metrics()
+	}
+	for _, c := range ns.node.dispatcher.CommandCounts() {
+		s.Commands = append(s.Commands, admin.CommandCount(c))
+	}
+	for _, e := range ns.node.dispatcher.ErrorCounts() {
+		s.Errors = append(s.Errors, admin.Count{Name: e.Code, N: e.N})
+	}
+	ns.addProxyStats(&s)
+	for a := range s.Decisions {
+		s.Decisions[a] = admin.Outcomes{Allowed: engine.Allowed[a], Denied: engine.Denied[a]}
+	}
+	return s
+}
+
+// certificateExpiries returns when each certificate expires, in Unix seconds.
+func certificateExpiries(cfg *config.Config) (all []admin.Count) {
+	for name, cert := range cfg.Certificates {
+		all = append(all, admin.Count{Name: name, N: uint64(cert.Expires().Unix())})
+	}
+	return all
+}
+
+// certificatesOf returns the certificates in use, for the node's health.
+func certificatesOf(cfg *config.Config) (all []activity.Certificate) {
+	flags := map[string]string{"clients": "--tls-cert", "nodes": "--bus-cert"}
+	for name, cert := range cfg.Certificates {
+		all = append(all, activity.Certificate{Flag: flags[name], End: cert.Expires().Unix()})
+	}
+	return all
+}
+
+// PolicyCounts implements admin.Node. It returns the decision counters of the policies that have
+// seen requests.
+func (ns *nodeStats) PolicyCounts() []admin.PolicyCount {
+	counts := ns.node.engine.PolicyCounts()
+	all := make([]admin.PolicyCount, len(counts))
+	for i, c := range counts {
+		all[i] = admin.PolicyCount(c)
+	}
+	return all
+}
+
+var errNotServing = errors.New("the node is starting or shutting down")
+
+// Ready implements admin.Node. It returns nil if the node is serving, has loaded its buckets and is fit for
+// callers, and otherwise the reason why not.
+func (ns *nodeStats) Ready() error {
+	if !ns.serving.Load() {
+		return errNotServing
+	}
+	if err := ns.node.loading(); err != nil || ns.node.member == nil {
+		return err
+	}
+	return ns.node.member.Fit()
+}
+
+// stuckAfter is how long the sweep (the periodic deletion of full, idle buckets) may stall before
+// Live, and so /healthz, fails. The sweeps take each slot's lock in turn, so they also detect a
+// lock that is never released.
+const stuckAfter = 15 * time.Second
+
+// Live implements admin.Node. It fails if the sweeper, the loop that deletes idle buckets, has not
+// run for longer than stuckAfter.
+func (ns *nodeStats) Live() error {
+	sweptAt := ns.sweptAt.Load()
+	if since := time.Duration(ns.node.now() - sweptAt); sweptAt != 0 && since > stuckAfter {
+		return fmt.Errorf("the sweeper has not run for %s", since.Round(time.Second))
+	}
+	return nil
+}
+
+// swept records a sweep (one run of deleting full, idle buckets) for /healthz and the LATENCY
+// command. The times are Unix nanoseconds. If buckets were evicted since the previous sweep,
+// LATENCY reports this sweep as an eviction event. That happens if memory is full or --max-memory
+// was lowered.
+func (ns *nodeStats) swept(begun, ended int64) {
+	ns.sweptAt.Store(begun)
+	buckets := ns.node.buckets.Stats()
+	evicted := buckets.EvictedFull + buckets.EvictedNotFull + buckets.EvictedCopies
+	event := commands.LatencySweep
+	if ns.evicted.Swap(evicted) != evicted {
+		event = commands.LatencyEviction
+	}
+	ns.node.dispatcher.Took(event, begun, ended-begun)
+}
+
+// reasonCounts counts connections by the reason for refusing or closing them.
+type reasonCounts struct {
+	mu sync.Mutex
+	n  map[server.Reason]uint64
+}
+
+// init registers reasons, so that their metrics show 0 before they first occur.
+func (c *reasonCounts) init(reasons ...server.Reason) {
+	c.n = make(map[server.Reason]uint64, len(reasons))
+	for _, r := range reasons {
+		c.n[r] = 0
+	}
+}
+
+func (c *reasonCounts) add(why server.Reason) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.n[why]++
+}
+
+func (c *reasonCounts) counts() []admin.Count {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	counts := make([]admin.Count, 0, len(c.n))
+	for why, n := range c.n {
+		counts = append(counts, admin.Count{Name: string(why), N: n})
+	}
+	slices.SortFunc(counts, func(a, b admin.Count) int { return strings.Compare(a.Name, b.Name) })
+	return counts
+}

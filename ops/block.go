@@ -1,0 +1,288 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/ops/adminapi"
+	"github.com/rlserver/rlserver/policy"
+)
+
+// blockScope is the scope of the blocks that the admin routes make. In a scope of its own, a block
+// hides no other policy from the search and from a reset.
+const blockScope = "blocks"
+
+// The prefixes of the names of these blocks. All conditions of a policy must match, so addresses need
+// one policy for CLIENT and one for ATTR address.
+const (
+	clientBlock      = "block:"
+	addressBlock     = "block-address:"
+	clientListBlock  = "blocklist:"
+	addressListBlock = "blocklist-address:"
+)
+
+// IsBlock reports whether rule denies all its requests at the time now.
+func IsBlock(rule *policy.Rule, now int64) bool {
+	return rule.Blocks() && inForce(rule, now)
+}
+
+func inForce(rule *policy.Rule, now int64) bool {
+	return rule.Mode == policy.Enforce && !rule.Expired(now)
+}
+
+// isFromRoute reports whether rule is named as the blocks that the admin routes make.
+func isFromRoute(rule *policy.Rule) bool {
+	return strings.HasPrefix(rule.Name, clientBlock) || strings.HasPrefix(rule.Name, addressBlock) || listOf(rule) != ""
+}
+
+// outlasts reports whether the end of a block is later than another. An end of 0 means never.
+func outlasts(end, other int64) bool { return other != 0 && (end == 0 || end > other) }
+
+// newRules returns the policies of a block or an allow list that lasts until the time end, or for good if that is 0.
+func (q *inquiry) newRules(
+	a *attempt, view *policy.View, request *adminapi.BlockRequest, end int64,
+) ([]*policy.Rule, error) {
+	if a.action == Exempt {
+		return q.newAllowList(a, view, request, end)
+	}
+	if q.kind != kindList && len(request.Addresses) > 0 {
+		return nil, errorf(Invalid, "addresses need the name of a list")
+	}
+	if q.kind != kindList {
+		return q.newBlocks(view, end)
+	}
+	byClient, byAddress := blockHalves(end)
+	byClient.Name, byAddress.Name = clientListBlock, addressListBlock
+	// Compare with the half that is stored last, in case an earlier block has failed halfway.
+	ranges, err := q.newRanges(a, request, cmp.Or(view.Get(addressListBlock+q.name), view.Get(clientListBlock+q.name)))
+	if err != nil {
+		return nil, err
+	}
+	return q.compileBlocks(view, byClient.WithRanges(ranges), byAddress.WithRanges(ranges))
+}
+
+// store writes the result of newRules. It replaces what these routes have stored for the subject, and no other
+// policy. A later end of that stays, unless the request shortens it. store fills q.blocked, and returns the names
+// of the stored policies, even after an error.
+func (q *inquiry) store(
+	ctx context.Context, a *attempt, view *policy.View, request *adminapi.BlockRequest, rules []*policy.Rule,
+) (stored []string, err error) {
+	var changes []policy.Change
+	for _, rule := range rules {
+		old := view.Get(rule.Name)
+		if old != nil && !request.Shorten && inForce(old, q.now) && outlasts(old.Expires, rule.Expires) {
+			q.blocked.Kept = true
+			if rule.Expires = old.Expires; old.Equal(&rule.Policy) {
+				continue
+			}
+		}
+		shortens := request.Shorten && IsIntervention(old)
+		if err := view.KeepsPermanent(rule); err != nil && !shortens {
+			return nil, &Error{Conflict, err}
+		}
+		changes = append(changes, policy.Change{Name: rule.Name, Old: old, New: rule})
+	}
+	if q.kind == kindList {
+		q.blocked.Overlaps = q.listOverlaps(view, rules[0])
+	}
+	if request.DryRun {
+		return nil, nil
+	}
+	if stored, err = q.write(ctx, a, changes); err != nil && stored != nil {
+		err = fmt.Errorf("only the policy %s was stored, so repeat the block: %w", stored[0], err)
+	}
+	return stored, err
+}
+
+// write makes the changes of a list at once, and others one by one. It returns the names of those
+// that it has made, even after an error.
+func (q *inquiry) write(ctx context.Context, a *attempt, changes []policy.Change) (names []string, err error) {
+	policies := a.stores().Policies
+	if q.kind == kindList {
+		if err := changeList(ctx, policies, changes); err != nil {
+			return nil, err
+		}
+		return slices.Concat(namesByChange(changes)), nil
+	}
+	for _, c := range changes {
+		version := &cmp.Or(c.Old, &policy.Rule{}).Version
+		if c.New == nil {
+			_, err = Wait(ctx, func(done func(bool, error)) { policies.Delete(c.Name, version, done) })
+		} else {
+			_, err = Wait(ctx, func(done func(uint64, error)) { policies.Set(c.New.Unpacked(), version, done) })
+		}
+		if err != nil {
+			break
+		}
+		names = append(names, c.Name)
+	}
+	return names, err
+}
+
+// compileBlocks names and compiles those of the two policies that a block needs.
+func (q *inquiry) compileBlocks(
+	view *policy.View, byClient, byAddress *policy.Policy,
+) (blocks []*policy.Rule, _ error) {
+	values := byClient.Clients
+	all := []policy.Policy{*byClient}
+	if isNetwork(values[0]) && q.caller.Sees("") { // the attribute also blocks other clients
+		all = append(all, *byAddress)
+	}
+	scope, err := scopeForBlock(view, values[0])
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range all {
+		p.Scope = scope
+		rule, err := policy.Compile(p, q.core.Policies.Bounds())
+		if err != nil {
+			return nil, errorf(Invalid, "a policy cannot name this client: %w", err)
+		}
+		if q.kind != kindList {
+			rule.Name = blockName(view, rule.Policy, values[0])
+		} else if rule.Name += q.name; view.Get(rule.Name) != nil && !view.Get(rule.Name).Blocks() {
+			return nil, errorf(Conflict,
+				"the policy %s is no block; choose another name for the list", rule.Name)
+		}
+		blocks = append(blocks, rule)
+	}
+	return blocks, nil
+}
+
+// newBlocks returns the policies of a block of the subject, which is no list.
+func (q *inquiry) newBlocks(view *policy.View, end int64) ([]*policy.Rule, error) {
+	client := q.client()
+	switch {
+	case client == "":
+		return nil, errorf(Invalid, "%s", q.whyNoBlock(q.bucket.Policy))
+	case isRange(client) && q.kind != kindRange: // a visitor may have chosen the name 0.0.0.0/0
+		return nil, errorf(Invalid, "%q is a range, so a block would deny every address in it; "+
+			"if you mean that, use rlserver block --range", client)
+	case q.kind == kindRange && strings.HasSuffix(client, "/0"):
+		return nil, errorf(Invalid, "%s would block every address", client)
+	case q.tooWide != nil:
+		return nil, errorf(Invalid, "%w; if you mean that, use rlserver block --allow-wide, or send %s=true",
+			q.tooWide, adminapi.AllowWideParameter)
+	}
+	byClient, byAddress := blockHalves(end)
+	return q.compileBlocks(view, byClient.WithValues(client), byAddress.WithValues(client))
+}
+
+// blockHalves returns the two policies of a block, without values.
+func blockHalves(end int64) (byClient, byAddress policy.Policy) {
+	byClient = policy.Policy{Name: clientBlock, Block: true, Priority: policy.MaxPriority, Expires: end}
+	byAddress = byClient
+	byAddress.Name = addressBlock
+	byAddress.Attrs = []policy.Attr{{Name: address.Attr}}
+	return byClient, byAddress
+}
+
+// blockName returns the name for the block p of one value: the prefix in p.Name, and the value or its
+// digest if that is too long. If a policy other than an earlier such block has the name, a number is added.
+func blockName(view *policy.View, p policy.Policy, value string) string {
+	const roomForNumber = 8 // bytes
+	base := p.Name + value
+	if len(base) > policy.MaxName-roomForNumber {
+		base = digestName(p.Name, value)
+	}
+	p.Name = base
+	for n := 2; view.Get(p.Name) != nil; n++ {
+		old := view.Get(p.Name)
+		if p.Scope, p.Expires = old.Scope, old.Expires; old.Equal(&p) {
+			break
+		}
+		p.Name = fmt.Sprintf("%s:%d", base, n)
+	}
+	return p.Name
+}
+
+// scopeForBlock returns a scope in which a block of value wins. It prefers blockScope, and otherwise takes
+// a scope that is in use. A block has the highest priority, so only a limit with that priority can override
+// it, and for a client that is no address only one that names the client. It does not avoid an exemption:
+// the operator wants that to lift blocks.
+func scopeForBlock(view *policy.View, value string) (string, error) {
+	scopes, contested := []string{blockScope, policy.DefaultScope}, map[string]bool{}
+	inUse := map[string]bool{}
+	for rule := range view.From("") {
+		if !rule.Exempt && !rule.HasPrice {
+			inUse[rule.ScopeName()] = true
+		}
+		if !slices.Contains(scopes, rule.ScopeName()) {
+			scopes = append(scopes, rule.ScopeName())
+		}
+		if rule.Priority == policy.MaxPriority && rule.HasBuckets() &&
+			(isNetwork(value) || slices.Contains(rule.ClientValues(), value)) {
+			contested[rule.ScopeName()] = true
+		}
+	}
+	full := len(inUse) == policy.ScopeLimit
+	for _, scope := range scopes {
+		if !contested[scope] && (inUse[scope] || !full) {
+			return scope, nil
+		}
+	}
+	return "", errorf(Conflict, "all %d scopes are in use, and each has a limit with the highest priority "+
+		"that could override the block; delete one of them", len(inUse))
+}
+
+// ownBlocks returns the blocks that name only the subject, however they were made.
+func (q *inquiry) ownBlocks(view *policy.View) (own []*policy.Rule) {
+	if isRange(q.client()) && q.kind != kindRange {
+		return nil
+	}
+	for rule := range view.From("") {
+		if !IsBlock(rule, q.now) {
+			continue
+		}
+		if list := listOf(rule); list != "" {
+			if q.kind == kindList && list == q.name {
+				own = append(own, rule)
+			}
+		} else if values := blockedValues(rule); len(values) == 1 && q.names(values[0]) &&
+			(rule.Client != "" || isNetwork(values[0]) && q.caller.Sees("")) {
+			own = append(own, rule)
+		}
+	}
+	return own
+}
+
+// listOf returns the name of the list that a block belongs to, or "".
+func listOf(rule *policy.Rule) string {
+	for _, prefix := range []string{clientListBlock, addressListBlock} {
+		if name, ok := strings.CutPrefix(rule.Name, prefix); ok {
+			return name
+		}
+	}
+	return ""
+}
+
+// subjectOfBlock returns the subject whose unblock removes a block. It is empty if there is none.
+func subjectOfBlock(rule *policy.Rule) search {
+	if list := listOf(rule); list != "" {
+		return search{List: list}
+	}
+	switch values := blockedValues(rule); {
+	case len(values) != 1:
+		return search{}
+	case isRange(values[0]):
+		return search{Range: values[0]}
+	case rule.Client != "" || isNetwork(values[0]):
+		return searchFor(values[0], rule, nil)
+	}
+	return search{}
+}
+
+// deleteRules returns the number of policies that it has deleted.
+func (q *inquiry) deleteRules(ctx context.Context, a *attempt, rules []*policy.Rule) (int64, error) {
+	var changes []policy.Change
+	for _, rule := range rules {
+		changes = append(changes, policy.Change{Name: rule.Name, Old: rule})
+	}
+	deleted, err := q.write(ctx, a, changes)
+	a.addNames("deleted", deleted)
+	return int64(len(deleted)), err
+}

@@ -1,0 +1,141 @@
+package buckets
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/decide/owner"
+	"github.com/rlserver/rlserver/internal/base/yield"
+	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/report/bucketname"
+)
+
+// A page of ListUsage ends once it has usagePage buckets, or after scansPerPage requests to owners.
+const (
+	usagePage    = 1000
+	scansPerPage = 64
+)
+
+// listing is the memory for one page. Pages share it, because each garbage collection delays decisions.
+type listing struct {
+	buckets  []policy.Ask
+	readings []reading
+}
+
+// ListUsage returns one page of the used buckets of a policy or a shared bucket, from all nodes and in
+// no particular order. If a policy shares its buckets, they are all listed. cursor is "" for the first
+// page. A bucket that is in use throughout appears on exactly one page, or else a page fails.
+func (s *Service) ListUsage(ctx context.Context, name, cursor string) (activity.UsagePage, error) {
+	return s.list(ctx, false, name, cursor)
+}
+
+// ListPrevious is like ListUsage, for the buckets that were used in their previous window. Each has Previous.
+// A bucket has a second row for an earlier window that is still held.
+func (s *Service) ListPrevious(ctx context.Context, name, cursor string) (activity.UsagePage, error) {
+	return s.list(ctx, true, name, cursor)
+}
+
+func (s *Service) list(ctx context.Context, previous bool, name, cursor string) (page activity.UsagePage, err error) {
+	at, ok := owner.ParseCursor(cursor)
+	if !ok {
+		return page, decide.Errorf(activity.ErrCursor, "from must be the next of the previous page, got %s", decide.Quote([]byte(cursor)))
+	}
+	plans, err := s.plansOf(name)
+	if err != nil {
+		return page, err
+	}
+	if previous && !policy.KeepsPrevious(plans.First.Spec) {
+		return page, decide.Errorf(activity.ErrNoBuckets,
+			"%s keeps no previous window: that needs ALGO fixed-window and a WINDOW of 1d or more", decide.Quote([]byte(name)))
+	}
+	l, reused := s.listings.Get().(*listing)
+	if !reused {
+		l = new(listing)
+	}
+	l.buckets = l.buckets[:0]
+	for scans := 0; scans < scansPerPage && len(l.buckets) < usagePage && !at.Done(); scans++ {
+		if at, err = s.scanOwner(ctx, l, previous, at, plans.First.KeyPrefix()); err != nil {
+			return page, err
+		}
+	}
+	page.Next = at.String()
+	if page.Usage, err = s.usageOf(ctx, plans, l, previous); err == nil { // or else a reply may still arrive
+		s.listings.Put(l)
+	}
+	return page, err
+}
+
+// NamesInUse returns the BucketName of each used bucket in about as many slots as the first page of a list covers. After
+// an error, it returns those that it has found.
+func (s *Service) NamesInUse(ctx context.Context) map[string]bool {
+	names, l := map[string]bool{}, new(listing)
+	var at owner.Cursor
+	var err error
+	for scans := 0; scans < scansPerPage && !at.Done() && err == nil; scans++ {
+		l.buckets = l.buckets[:0]
+		at, err = s.scanOwner(ctx, l, false, at, "")
+		for i := 0; err == nil && i < len(l.buckets); i++ {
+			if name := policy.BucketNameOf(l.buckets[i].Key); !names[string(name)] {
+				names[string(name)] = true
+			}
+		}
+	}
+	return names
+}
+
+// scanOwner appends the next buckets with the prefix to l. It asks the owner of the cursor's slot.
+func (s *Service) scanOwner(ctx context.Context, l *listing, previous bool, at owner.Cursor, prefix string) (owner.Cursor, error) {
+	scan := &owner.ScanPrevious{Scan: owner.Scan{Bucket: owner.InSlot(at.Slot), From: at, Prefix: []byte(prefix), Buckets: l.buckets}}
+	op := owner.Operation(scan)
+	if !previous {
+		op = &scan.Scan
+	}
+	err := whileReading(s.engine.Ask(ctx, op))
+	if err == nil {
+		err = scan.Cause
+	}
+	if err == nil {
+		l.buckets = scan.Buckets
+		return scan.Next, nil
+	}
+	return at, fmt.Errorf("cannot list slot %d of node %s: %w", at.Slot, s.cfg.Ownership.Owner(at.Slot), err)
+}
+
+// usageOf reads scanned buckets as Service.Usage does, and leaves out those that are unused by now.
+func (s *Service) usageOf(ctx context.Context, plans *plans, l *listing, previous bool) ([]activity.Usage, error) {
+	var slice yield.Slice
+	l.readings = l.readings[:0]
+	for i := range l.buckets {
+		slice.Check()
+		l.readings = append(l.readings, plans.readingOf(&l.buckets[i]))
+	}
+	q := UsageQuery{s: s, previous: previous, readings: l.readings}
+	all, err := q.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rows := make([]activity.Usage, 0, len(all))
+	for i, u := range all {
+		slice.Check()
+		name, client := bucketname.OfKey(l.buckets[i].Key)
+		if !l.readings[i].unknownRule {
+			u.plan = cmp.Or(u.plan, u.Rule.Name)
+		}
+		row := activity.Usage{
+			Bucket: name.Bucket, Client: client, Policy: u.plan,
+			Limit: u.Limit, Used: u.Used, Remaining: u.Remaining, ResetMS: u.ResetMS, Granted: u.Granted,
+			Period: u.Period,
+		}
+		if !previous && u.Used != 0 {
+			rows = append(rows, row)
+		}
+		for _, w := range u.ended {
+			row.Policy, row.Previous = plans.nameOf(&w), windowOf(w)
+			rows = append(rows, row)
+		}
+	}
+	return rows, nil
+}

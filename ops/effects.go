@@ -1,0 +1,123 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/report/display"
+)
+
+// countTimeout limits how long a dry run counts the buckets of all quotas that it affects. It is below
+// the subcommands' default --timeout.
+const countTimeout = 5 * time.Second
+
+// recordsTimeout limits how long a change of policies reads the records, to find the clients that lose a quota.
+const recordsTimeout = 2 * time.Second
+
+// lostQuotas says which clients the named policies leave without a quota, as in "policy pro: leaves 30 clients
+// without this quota".
+func (c *Core) lostQuotas(ctx context.Context, before, after *policy.View, names ...string) (all []string) {
+	ctx, cancel := context.WithTimeout(ctx, recordsTimeout)
+	defer cancel()
+	for _, warning := range after.LostQuotas(ctx, before, names, c.Now()) {
+		all = append(all, warning.String())
+	}
+	return all
+}
+
+// afterWrite passes done the result of lostQuotas for a policy that was just written. It does not hold up the
+// store, whose callback calls it.
+func (c *Core) afterWrite(before *policy.View, name string, done func(lost []string)) {
+	if before.Records().Len() == 0 {
+		done(nil)
+		return
+	}
+	c.Go(func() { done(c.lostQuotas(context.Background(), before, c.View(), name)) })
+}
+
+// effects says what changes do to the quotas that are in use, as in "policy month: ends the month of 997
+// clients". next has the changes.
+func (c *Core) effects(ctx context.Context, next *policy.View, changes []policy.Change) (all []string) {
+	ctx, cancel := context.WithTimeout(ctx, countTimeout)
+	defer cancel()
+	counted := map[string]bool{} // policies may share their buckets
+	for _, change := range changes {
+		effect, old := change.QuotaEffect(next), change.Old
+		if effect == policy.QuotaUnchanged || counted[old.BucketName()] {
+			continue
+		}
+		counted[old.BucketName()] = true
+		n, complete := c.countUsed(ctx, old.Name)
+		noun := "bucket"
+		if old.Per == nil {
+			noun = "client"
+		}
+		whom := display.Plural(n, noun)
+		switch {
+		case complete && n == 0:
+			continue
+		case n == 0:
+			whom = "an unknown number of " + noun + "s"
+		case !complete:
+			whom = "at least " + whom
+		}
+		does := "ends"
+		if !effect.EndsCounts() {
+			does = "moves the end of"
+		}
+		text := fmt.Sprintf("policy %s: %s the %s of %s", display.Readable(old.Name), does, periodOf(old), whom)
+		if movesDates(old, next.RuleOf([]byte(old.KeyPrefix()))) {
+			text += display.ShortWindow
+		}
+		all = append(all, text)
+	}
+	return all
+}
+
+// movesDates reports whether next gives the buckets of the quota old another schedule, whose windows are no shorter.
+// Either may be nil.
+func movesDates(old, next *policy.Rule) bool {
+	if old == nil || next == nil || old.KeyPrefix() != next.KeyPrefix() {
+		return false
+	}
+	return policy.IsQuota(old.Spec) && next.Window >= old.Window && limit.Reschedules(old.Spec, next.Spec)
+}
+
+// dateWarnings returns one warning if any of the changes moves a billing date of view.
+func dateWarnings(view *policy.View, changes []policy.RecordChange) []string {
+	for i := range changes {
+		if view.MovesDate(&changes[i]) {
+			return []string{"moves a billing date" + display.ShortWindow}
+		}
+	}
+	return nil
+}
+
+// countUsed counts the buckets of a policy that have used units, until an owner fails or ctx ends. The
+// count is not complete either while slots have no copy.
+func (c *Core) countUsed(ctx context.Context, name string) (n int, complete bool) {
+	exact := c.exactness("the count", true)
+	for from := ""; ctx.Err() == nil; {
+		page, err := exact.page(ctx, c.Buckets.ListUsage, name, from)
+		n += len(page.Usage)
+		if from = page.Next; err != nil || from == "" {
+			return n, err == nil && page.Warning == ""
+		}
+	}
+	return n, false
+}
+
+func periodOf(rule *policy.Rule) string {
+	switch {
+	case rule.Months == 12:
+		return "year"
+	case rule.Months == 1:
+		return "month"
+	case rule.Months == 0 && rule.Window == policy.QuotaWindow:
+		return "day"
+	}
+	return rule.WindowText() + " window"
+}

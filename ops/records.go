@@ -1,0 +1,178 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/rlserver/rlserver/internal/base/yield"
+	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/report/display"
+)
+
+// ChangedRecord is the outcome of ChangeRecord.
+type ChangedRecord struct {
+	policy.RecordResult
+
+	Warnings []string
+}
+
+// ActionOf returns the action that a change of one record is.
+func ActionOf(change *policy.RecordChange) Action {
+	switch {
+	case change.Delete:
+		return DeleteClient
+	case change.Replace:
+		return SetClient
+	}
+	return ChangeClient
+}
+
+// ChangeRecord creates, changes or deletes a client's record. Deleting a missing one is ErrNoRecord.
+func (c *Core) ChangeRecord(caller Caller, change policy.RecordChange, done func(ChangedRecord, error)) {
+	a, changes := c.beginFor(caller, ActionOf(&change), change.Name), []policy.RecordChange{change}
+	refusal := caller.CheckName(change.Name)
+	if err := change.Check(); refusal == nil && err != nil {
+		refusal = &Error{Invalid, err}
+	}
+	view := c.View()
+	if err := cmp.Or(a.check(), refusal, caller.refuseKeysInRecord(view, &change)); err != nil {
+		done(ChangedRecord{}, a.end(err))
+		return
+	}
+	moved := dateWarnings(view, changes)
+	a.stores().Records.ChangeRecords(changes, func(stored policy.RecordResult, err error) {
+		view := c.View() // the write has brought it up to date
+		result := ChangedRecord{RecordResult: stored}
+		if err == nil && change.Delete && !stored.Existed {
+			err = ErrNoRecord
+		}
+		if _, exists := view.Records().Get(change.Name); exists || err == nil {
+			a.attrs = []any{"client", display.Readable(change.Name)}
+		}
+		if err == nil {
+			result.Warnings = append(view.RecordWarnings(changes), moved...)
+			c.warnOfRecords(result.Warnings)
+		}
+		done(result, a.end(err))
+	})
+}
+
+// Refusal is a change that a caller may not make.
+type Refusal struct {
+	Index  int    `json:"index"` // in the request, from 0
+	Detail string `json:"detail"`
+}
+
+// ChangedRecords is the outcome of ChangeRecords.
+type ChangedRecords struct {
+	Refused   []Refusal
+	Unchanged []string // the clients whose change would only have added revoked API keys
+	Warnings  []string
+}
+
+// ChangeRecords makes a list of valid changes in order, all or none, but adds no revoked API key. A dry run lists the
+// changes that the caller may not make. It can find all other conflicts itself, from the records that it sees.
+func (c *Core) ChangeRecords(
+	ctx context.Context, caller Caller, changes []policy.RecordChange, dryRun bool,
+) (result ChangedRecords, err error) {
+	a := c.begin(caller, ChangeClients)
+	a.dryRun = dryRun
+	a.add("changes", len(changes))
+	defer func() { err = a.end(err) }()
+	if err := a.check(); err != nil {
+		return result, err
+	}
+	latest := c.Policies.Latest
+	if dryRun { // it also works on a gateway
+		latest = c.CatchUp
+	}
+	view, err := Wait(ctx, latest)
+	if err != nil {
+		return result, err
+	}
+	names := map[bool][]string{} // by whether they are deleted
+	var slice yield.Slice
+	for i := range changes {
+		slice.Check()
+		change := &changes[i]
+		names[change.Delete] = append(names[change.Delete], change.Name)
+		if err := cmp.Or(caller.mayChange(change, view.Records()), caller.refuseKeysInRecord(view, change)); err != nil {
+			if !dryRun {
+				return result, fmt.Errorf("change %d: %w", i+1, err)
+			}
+			result.Refused = append(result.Refused, Refusal{i, err.Error()})
+		}
+	}
+	result.Warnings = view.RecordWarnings(changes)
+	if len(result.Refused) == 0 { // or the warnings would tell of a record that the caller may not see
+		revoked, unchanged := a.dropRevokedKeys(changes)
+		result.Warnings = slices.Concat(result.Warnings, dateWarnings(view, changes), revoked)
+		result.Unchanged = unchanged
+	}
+	if dryRun || len(changes) == 0 {
+		return result, nil
+	}
+	if err := a.writeRecords(ctx, changes); err != nil {
+		return result, err
+	}
+	a.addNames("changed", names[false])
+	a.addNames("deleted", names[true])
+	c.warnOfRecords(result.Warnings)
+	return result, nil
+}
+
+// dropRevokedKeys takes the revoked API keys out of changes, with a note for each. unchanged has the clients whose
+// change then does nothing. The node must have caught up with the leader.
+func (a *attempt) dropRevokedKeys(changes []policy.RecordChange) (notes, unchanged []string) {
+	if a.core.History == nil {
+		return nil, nil
+	}
+	view := a.core.History.View()
+	revoked := view.StaysRevoked(a.origin())
+	var slice yield.Slice
+	for i := range changes {
+		slice.Check()
+		change := &changes[i]
+		if !slices.ContainsFunc(change.AddKeys, revoked) {
+			continue
+		}
+		for _, key := range change.AddKeys {
+			if revoked(key) {
+				notes = append(notes, fmt.Sprintf("the API key %.8s… of client %q%s", key, change.Name, display.StaysRevoked))
+			}
+		}
+		change.AddKeys = slices.DeleteFunc(change.AddKeys, revoked)
+		old, exists := view.Policies.Records().Get(change.Name)
+		if _, differs, err := change.Preview(old); exists && !differs && err == nil {
+			unchanged = append(unchanged, change.Name)
+		}
+	}
+	return notes, unchanged
+}
+
+func (a *attempt) writeRecords(ctx context.Context, changes []policy.RecordChange) error {
+	_, err := Wait(ctx, func(done func(policy.RecordResult, error)) { a.stores().Records.ChangeRecords(changes, done) })
+	return err
+}
+
+// mayChange fails if the caller lacks the command for a change, or if that changes a client that the caller
+// does not see, or takes the key of one.
+func (c Caller) mayChange(change *policy.RecordChange, records *policy.Records) error {
+	if err := cmp.Or(c.Check(ActionOf(change).Commands()...), c.CheckName(change.Name)); err != nil {
+		return err
+	}
+	for _, key := range change.AddKeys {
+		if owner, taken := records.Owner(key); taken && !c.Sees(owner) {
+			return errorf(Invalid, "another client has this API key")
+		}
+	}
+	return nil
+}
+
+func (c *Core) warnOfRecords(warnings []string) {
+	for _, warning := range warnings {
+		c.Log.Warn("a client's record may not work as intended", "warning", warning)
+	}
+}

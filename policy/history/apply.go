@@ -1,0 +1,190 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/base/rangeset"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/envoyconfig"
+)
+
+// Apply returns s with the new values of edits, which get the given version. It fails if s lacks one of their
+// old values, or would become invalid. Every node calls it for an undo, so the result depends only on its arguments.
+func (s State) Apply(edits []Edit, version uint64, now int64) (State, error) {
+	w := writes{state: s, now: now, domains: map[string]*envoyconfig.Domain{}}
+	seen := make(map[Key]bool, len(edits))
+	for _, e := range edits {
+		before, after := e.Values()
+		if seen[e.Key] || !s.withheld(e.Key).at(now).equal(before) {
+			return s, fmt.Errorf("%s has just changed again; try again", e.Key)
+		}
+		seen[e.Key] = true
+		if before.equal(after) {
+			continue
+		}
+		if err := w.add(e, s.revealed(e.Key, after)); err != nil {
+			return s, fmt.Errorf("%s: %w", e.Key, err)
+		}
+	}
+	policies, err := s.Policies.Apply(w.policies, version)
+	if err != nil {
+		return s, err
+	}
+	records, err := w.newRecords(version)
+	if err != nil {
+		return s, err
+	}
+	domains := w.newDomains(version)
+	return State{policies.WithRecords(records), domains}, domains.CheckSize()
+}
+
+// writes collects new values in the types that their sets accept.
+type writes struct {
+	state State
+	now   int64
+
+	policies []policy.Change
+	domains  map[string]*envoyconfig.Domain // nil deletes one
+	releases []policy.RecordChange          // these come first, so that an API key can move to any other record
+	records  []policy.RecordChange
+	grants   []policy.Grant
+}
+
+func (w *writes) add(e Edit, v Value) error {
+	switch key := e.Key; key.Kind {
+	case Policy:
+		return w.addPolicy(key.Name, v, w.state.rangesAfter(e))
+	case Domain:
+		return w.addDomain(key.Name, v)
+	case Record:
+		return w.addRecord(key.Name, v)
+	case Grant:
+		return w.addGrant(key, v)
+	default:
+		return errReset
+	}
+}
+
+func (w *writes) addPolicy(name string, v Value, ranges *rangeset.Set) (err error) {
+	change := policy.Change{Name: name, Old: w.state.Policies.Get(name)}
+	if v != nil {
+		change.New, err = compilePolicy(name, v, ranges)
+	}
+	w.policies = append(w.policies, change)
+	return err
+}
+
+func compilePolicy(name string, v Value, ranges *rangeset.Set) (*policy.Rule, error) {
+	p, words := policy.Policy{Name: name}, policy.Words()
+	for _, f := range v.replace(packedWord, nil) {
+		word, attr, _ := strings.Cut(f.Word, " ")
+		i := slices.IndexFunc(words, func(w policy.Word) bool { return w.Name == word })
+		if i < 0 {
+			return nil, fmt.Errorf("the word %q is unknown", word)
+		}
+		if words[i].Values == 0 {
+			f.Texts = []string{""}
+		}
+		for _, text := range f.Texts {
+			arguments := [][]byte{[]byte(attr), []byte(text)}
+			if err := words[i].Set(&p, arguments[len(arguments)-words[i].Values:]); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if v.isPacked() {
+		p = *p.WithRanges(ranges)
+	}
+	return CompileStored(p)
+}
+
+// CompileStored compiles a policy from the Raft log or the history within the widest possible bounds. All nodes
+// must apply an entry identically, so the bounds that flags set are checked before the entry is proposed.
+func CompileStored(p policy.Policy) (*policy.Rule, error) {
+	return policy.Recompile(p, limit.Bounds{MaxLog: limit.MaxUnits})
+}
+
+func (w *writes) addDomain(name string, v Value) (err error) {
+	w.domains[name] = nil
+	if v != nil {
+		w.domains[name], err = envoyconfig.Compile(v.text(textWord))
+	}
+	return err
+}
+
+func (w *writes) newDomains(version uint64) *envoyconfig.Set {
+	if len(w.domains) == 0 {
+		return w.state.Domains
+	}
+	var all []*envoyconfig.Domain
+	for _, domain := range w.state.Domains.All() {
+		if _, edited := w.domains[domain.Name]; !edited {
+			all = append(all, domain)
+		}
+	}
+	for _, domain := range w.domains {
+		if domain != nil {
+			all = append(all, domain.WithVersion(version))
+		}
+	}
+	return envoyconfig.NewSet(all)
+}
+
+func (w *writes) addRecord(name string, v Value) error {
+	if v == nil {
+		w.releases = append(w.releases, policy.RecordChange{Name: name, Delete: true})
+		return nil
+	}
+	c := policy.RecordChange{
+		Name: name, Replace: true, Tier: new(v.text(tierWord)), Anchor: new(v.text(anchorWord)),
+		Attrs: map[string]string{},
+	}
+	for _, f := range v {
+		if attr, ok := strings.CutPrefix(f.Word, attrPrefix); ok {
+			c.Attrs[attr] = v.text(f.Word)
+		}
+	}
+	for _, text := range v.field(keyWord).Texts {
+		key, err := policy.ParseKeyHash(text)
+		if err != nil {
+			return err
+		}
+		c.AddKeys = append(c.AddKeys, key)
+	}
+	if old, _ := w.state.Policies.Records().Get(name); len(old.Keys) > 0 && !slices.Equal(old.Keys, c.AddKeys) {
+		w.releases = append(w.releases, policy.RecordChange{Name: name, DelKeys: old.Keys})
+	}
+	w.records = append(w.records, c)
+	return nil
+}
+
+func (w *writes) addGrant(key Key, v Value) error {
+	units, err := strconv.ParseInt(cmp.Or(v.text(unitsWord), "0"), 10, 64)
+	grant := policy.Grant{Client: key.Name, Bucket: key.In, Units: units, From: w.now, End: v.expires()}
+	w.grants = append(w.grants, grant)
+	return err
+}
+
+func (w *writes) newRecords(version uint64) (*policy.Records, error) {
+	records := w.state.Policies.Records()
+	if len(w.releases)+len(w.records)+len(w.grants) == 0 {
+		return records, nil
+	}
+	records = records.Copy()
+	for _, c := range slices.Concat(w.releases, w.records) {
+		if _, err := records.Apply(&c, version, w.now); err != nil {
+			return nil, err
+		}
+	}
+	for _, grant := range w.grants {
+		if _, err := records.SetGrant(grant); err != nil {
+			return nil, err
+		}
+	}
+	return records, nil
+}

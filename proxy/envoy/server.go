@@ -1,0 +1,153 @@
+package envoy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
+
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/ops/buckets"
+	"github.com/rlserver/rlserver/policy/envoyconfig"
+	"github.com/rlserver/rlserver/proxy/access"
+	"github.com/rlserver/rlserver/proxy/forwardauth"
+	"github.com/rlserver/rlserver/proxy/token"
+)
+
+const (
+	maxHeaders = 64 << 10 // bytes of a request's metadata
+	maxStreams = 1024     // calls in flight on one connection
+
+	// streamWorkers is the number of goroutines that are reused for calls. A new goroutine has to
+	// grow its stack first, which costs more than a decision. Further calls get new goroutines.
+	streamWorkers = 64
+	// minPingInterval is how often a client may ping. gRPC's default of five minutes would
+	// disconnect an Envoy that has connection_keepalive.
+	minPingInterval = 100 * time.Millisecond
+	// ageGrace is the time that calls get to finish after Config.MaxConnectionAge. Only a health
+	// Watch lasts that long.
+	ageGrace = time.Hour
+)
+
+// Config holds the dependencies of a Server. All must be safe for concurrent use.
+type Config struct {
+	Engine  *decide.Engine
+	Tokens  *token.Verifier         // may be nil
+	Domains func() *envoyconfig.Set // returns the current domains
+	Access  access.Func
+	Ready   func() error // returns why the health service must report NOT_SERVING, or nil
+	Log     *slog.Logger
+
+	// OnReply counts a reply over gRPC. route is "envoy-grpc" or "ext-authz", and status is the HTTP
+	// status that the same outcome has in JSON or in forward-auth.
+	OnReply func(route string, status int)
+
+	// OnRefusal is told of each gRPC caller that lacks a password or a right. It may be nil.
+	OnRefusal access.Observer
+	// OnMistake is told of each call that is not decided because of the configuration. It may be nil.
+	OnMistake access.MistakeObserver
+
+	// CommandTimeout limits the time to receive a request, and WriteTimeout the time to send a
+	// reply. A client that exceeds either is disconnected. 0 means no limit.
+	CommandTimeout, WriteTimeout func() time.Duration
+
+	// MaxConnectionAge is the time after which a gRPC client is asked to connect again, give or take
+	// a tenth. 0 means never.
+	MaxConnectionAge time.Duration
+}
+
+// Server answers Envoy's calls. It is safe for concurrent use.
+type Server struct {
+	cfg     Config
+	grpc    *grpc.Server
+	conns   connSet
+	answers answerCounts
+	room    *room
+	authz   *forwardauth.Decider
+	buckets *buckets.Service
+
+	now    func() time.Time // the engine's clock
+	maxKey int              // --max-key
+
+	warnings struct{ noClient, unnamedKey, concurrency, failure background.Reminder }
+	needs    needsCache
+
+	messages sync.Pool // of *message
+	calls    sync.Pool // of *call
+
+	running     context.Context // ends when Shutdown begins
+	stopRunning context.CancelFunc
+}
+
+// New returns a Server. It starts goroutines, so call Shutdown even if you never call Serve.
+func New(cfg Config) *Server {
+	cfg.CommandTimeout, cfg.WriteTimeout = zeroIsNever(cfg.CommandTimeout), zeroIsNever(cfg.WriteTimeout)
+	engine := cfg.Engine.Config()
+	s := &Server{
+		cfg: cfg, room: newRoom(), buckets: buckets.New(cfg.Engine, nil),
+		now:     func() time.Time { return time.Unix(0, engine.Clock()) },
+		maxKey:  engine.MaxKey,
+		conns:   connSet{open: map[*conn]struct{}{}},
+		answers: answerCounts{byRule: map[ruleID]*ruleCounts{}},
+	}
+	s.messages.New = func() any { return new(message) }
+	s.calls.New = func() any { return &call{replaced: map[string]bool{}, check: check{seen: map[string]bool{}}} }
+	s.authz = forwardauth.New(forwardauth.Config{
+		Route: authzRoute, Engine: cfg.Engine, Tokens: cfg.Tokens, Log: cfg.Log, Now: s.now,
+		OnRefusal: cfg.OnRefusal, OnMistake: cfg.OnMistake,
+	})
+	s.running, s.stopRunning = context.WithCancel(context.Background())
+	s.grpc = grpc.NewServer(
+		grpc.MaxHeaderListSize(maxHeaders),
+		grpc.MaxConcurrentStreams(maxStreams),
+		grpc.NumStreamWorkers(streamWorkers),
+		// With fixed windows, gRPC sends no pings to estimate the bandwidth.
+		grpc.StaticStreamWindowSize(smallMessage),
+		grpc.StaticConnWindowSize(16*smallMessage),
+		grpc.ConnectionTimeout(cfg.CommandTimeout()),
+		grpc.KeepaliveParams(keepalive.ServerParameters{
+			// Pings find a client that stopped in the middle of an HTTP/2 frame.
+			Time: max(cfg.CommandTimeout(), time.Second), Timeout: cfg.WriteTimeout(),
+			MaxConnectionAge: cfg.MaxConnectionAge, MaxConnectionAgeGrace: ageGrace,
+		}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
+	)
+	s.grpc.RegisterService(s.rateLimitService(), nil)
+	s.grpc.RegisterService(s.authzService(), nil)
+	s.grpc.RegisterService(s.healthService(), nil)
+	return s
+}
+
+// zeroIsNever returns a function like timeout that returns 100 years instead of 0.
+func zeroIsNever(timeout func() time.Duration) func() time.Duration {
+	return func() time.Duration { return cmp.Or(timeout(), 100*365*24*time.Hour) }
+}
+
+// Serve answers gRPC calls on l, and closes l when it returns. It returns nil after Shutdown.
+func (s *Server) Serve(l net.Listener) error {
+	if err := s.grpc.Serve(listener{l, s}); !errors.Is(err, grpc.ErrServerStopped) {
+		return err
+	}
+	return nil
+}
+
+// Shutdown stops accepting gRPC calls, and waits for those in flight. If ctx ends first, Shutdown
+// closes the remaining connections and returns ctx's error. JSON keeps working.
+func (s *Server) Shutdown(ctx context.Context) error {
+	s.stopRunning()
+	// GracefulStop would first wait for the handshakes of clients that have sent nothing.
+	s.conns.close(func(c *conn) bool { return !c.used.Load() })
+	stop := context.AfterFunc(ctx, func() { s.conns.close(func(*conn) bool { return true }) })
+	s.grpc.GracefulStop()
+	if !stop() {
+		return ctx.Err()
+	}
+	return nil
+}

@@ -1,0 +1,249 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	_ "embed" // for openapi.yaml
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/ops/buckets"
+	"github.com/rlserver/rlserver/proxy/access"
+	"github.com/rlserver/rlserver/proxy/forwardauth"
+	"github.com/rlserver/rlserver/proxy/httpresult"
+	"github.com/rlserver/rlserver/proxy/token"
+)
+
+// Size limits of a request, in bytes.
+const (
+	maxBody    = 64 << 10
+	maxHeaders = 64 << 10
+)
+
+// Config holds the dependencies of a Server. Only Tokens, Envoy, OnReply, OnRefusal and OnMistake may be nil.
+type Config struct {
+	Engine *decide.Engine
+	Tokens *token.Verifier
+	Access access.Func
+	Ready  func() error // why the node is not ready, as /readyz reports it
+	Log    *slog.Logger
+
+	// Envoy serves POST /json, after the Server has checked the method, the origin and the
+	// password. size is -1 if it is unknown. If Envoy is nil, the route does not exist.
+	Envoy func(ctx context.Context, user access.User, body io.Reader, size int64) (status int, reply []byte, err error)
+	// OnReply counts a reply. route is allow, check, refund, usage, forward-auth, envoy-json or other.
+	OnReply func(route string, status int)
+	// OnRefusal is told of each caller that lacks a password or a right.
+	OnRefusal access.Observer
+	// OnMistake is told of each request to forward-auth that fails because of the configuration.
+	OnMistake access.MistakeObserver
+
+	// CommandTimeout limits the time to receive a request, and WriteTimeout the time to send a
+	// reply. Both are called for each request, so their results may change. 0 means no limit.
+	CommandTimeout, WriteTimeout func() time.Duration
+}
+
+// Server is the HTTP listener for decisions.
+type Server struct {
+	cfg    Config
+	http   *http.Server
+	routes map[string]route // by path
+	calls  sync.Pool        // of *call
+
+	decider *forwardauth.Decider
+	buckets *buckets.Service
+
+	// Decisions use ctx, which ends with the server. A request's own context would also end when a
+	// client closes only its sending side and still waits for the reply.
+	ctx  context.Context
+	stop context.CancelFunc
+
+	draining    context.Context // ends when Shutdown begins
+	drain       context.CancelFunc
+	directConns sync.WaitGroup // the connections that net/http has not taken over; see direct.go
+	mu          sync.Mutex     // orders drain and additions to directConns
+}
+
+// route is one path of the API.
+type route struct {
+	name    string   // for Config.OnReply
+	methods []string // nil for forward-auth, which takes any method and any Origin
+	// serve sends a reply and returns its status, or returns an error without sending anything.
+	serve func(c *call, w http.ResponseWriter, r *http.Request) (status int, err error)
+}
+
+// otherRoute is the name of all routes that make no decision, and of unknown paths.
+const otherRoute = "other"
+
+// New returns a Server that does not listen yet.
+func New(cfg Config) *Server {
+	s := &Server{cfg: cfg, buckets: buckets.New(cfg.Engine, nil)}
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.draining, s.drain = context.WithCancel(s.ctx)
+	s.calls.New = func() any { return new(call) }
+	s.decider = forwardauth.New(forwardauth.Config{
+		Route: forwardAuthRoute, Engine: cfg.Engine, Tokens: cfg.Tokens, Log: cfg.Log, Now: now,
+		OnRefusal: cfg.OnRefusal, OnMistake: cfg.OnMistake,
+	})
+	post, get := []string{http.MethodPost}, []string{http.MethodGet, http.MethodHead}
+	s.routes = map[string]route{
+		"/v1/allow":        {"allow", post, s.jsonRoute(access.Allow, decide.InAllow, s.allow)},
+		"/v1/check":        {"check", post, s.jsonRoute(access.Check, decide.InCheck, s.check)},
+		"/v1/refund":       {"refund", post, s.jsonRoute(access.Refund, decide.InRefund|decide.InRefundLimit, s.refund)},
+		"/v1/usage":        {"usage", post, s.jsonRoute(access.Usage, decide.InCheck|decide.InUsage, s.usage)},
+		"/v1/forward-auth": {forwardAuthRoute, nil, s.forwardAuth},
+		"/v1/openapi.yaml": {otherRoute, get, serveOpenAPI},
+		"/healthcheck":     {otherRoute, get, s.healthcheck},
+	}
+	if cfg.Envoy != nil {
+		s.routes["/json"] = route{"envoy-json", post, s.envoy}
+	}
+	s.http = &http.Server{
+		Handler:                      s,
+		ConnContext:                  withConn,
+		DisableGeneralOptionsHandler: true,
+		MaxHeaderBytes:               maxHeaders - 4096, // net/http adds 4096
+		ReadTimeout:                  time.Hour,         // timedConn replaces the value
+		IdleTimeout:                  -1,                // closing would race with a proxy's next request
+		ErrorLog:                     slog.NewLogLogger(cfg.Log.Handler(), slog.LevelWarn),
+	}
+	closeUnusedOnShutdown(s.http)
+	return s
+}
+
+// Serve accepts connections from l until Shutdown, and then returns nil.
+func (s *Server) Serve(l net.Listener) error {
+	if err := s.http.Serve(timedListener{l, s}); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+// Shutdown waits for the requests in flight, and stops listening. If ctx ends first, it closes their
+// connections and returns ctx's error.
+func (s *Server) Shutdown(ctx context.Context) error {
+	defer s.stop()
+	s.drainDirect(ctx)
+	err := cmp.Or(s.http.Shutdown(ctx), ctx.Err())
+	if err != nil {
+		_ = s.http.Close() // can only repeat an error from closing the listeners
+	}
+	return err
+}
+
+// ServeHTTP implements http.Handler. It matches paths exactly, because http.ServeMux would redirect
+// some.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	route, known := s.routes[r.URL.Path]
+	if !known {
+		route.name = otherRoute
+	}
+	c := s.calls.Get().(*call)
+	var status int
+	var err error
+	switch {
+	case known && route.methods == nil:
+		status, err = route.serve(c, w, r)
+	case r.Header["Origin"] != nil:
+		// Otherwise any web page could use up limits through its visitors' browsers.
+		err = httpresult.Errorf(http.StatusForbidden, "Origin: requests from web pages are refused")
+	case !known:
+		err = httpresult.Errorf(http.StatusNotFound, "no route has the path %s; GET /v1/openapi.yaml lists the routes", quote(r.URL.Path))
+	case !slices.Contains(route.methods, r.Method):
+		w.Header().Set("Allow", strings.Join(route.methods, ", "))
+		err = httpresult.Errorf(http.StatusMethodNotAllowed, "the method must be %s, got %s", route.methods[0], quote(r.Method))
+	default:
+		status, err = route.serve(c, w, r)
+	}
+	if err != nil {
+		if r.ContentLength != 0 && !c.bodyRead {
+			skipBody(w)
+		}
+		s.cfg.OnRefusal.Report(r.RemoteAddr, err)
+		status = httpresult.WriteError(w, err)
+	}
+	if c.reset() {
+		s.calls.Put(c)
+	}
+	if s.cfg.OnReply != nil {
+		s.cfg.OnReply(route.name, status)
+	}
+}
+
+// skipBody makes net/http send the reply without waiting for the request's body first.
+func skipBody(w http.ResponseWriter) { w.Header().Set("Connection", "close") }
+
+// login returns the caller.
+func (s *Server) login(c *call, r *http.Request, header string) (access.User, error) {
+	if c.remoteAddr == nil {
+		c.remoteAddr = func() string { return c.peer }
+	}
+	c.peer = r.RemoteAddr
+	return s.cfg.Access(r.Header.Get(header), c.remoteAddr)
+}
+
+// authenticate returns the caller, if it may run command.
+func (s *Server) authenticate(c *call, r *http.Request, command string) (access.User, error) {
+	user, err := s.login(c, r, "Authorization")
+	if err != nil {
+		return nil, err
+	}
+	return user, access.CheckCommand(user, "Authorization", command)
+}
+
+// receive authenticates the caller, and reads the request's body into c.body.
+func (s *Server) receive(c *call, r *http.Request, command string) (access.User, error) {
+	user, err := s.authenticate(c, r, command)
+	if err != nil {
+		return nil, err
+	}
+	return user, c.readBody(r)
+}
+
+func (s *Server) envoy(c *call, w http.ResponseWriter, r *http.Request) (int, error) {
+	user, err := s.authenticate(c, r, access.Check)
+	if err != nil {
+		return 0, err
+	}
+	admit(r)
+	status, reply, err := s.cfg.Envoy(s.ctx, user, r.Body, r.ContentLength)
+	if status == http.StatusRequestTimeout || status == http.StatusRequestEntityTooLarge {
+		return 0, httpresult.Errorf(status, "%v", err)
+	}
+	c.bodyRead = true
+	if err != nil {
+		return 0, err
+	}
+	return write(w, status, "application/json", reply), nil
+}
+
+// healthcheck answers as envoyproxy/ratelimit does, so that existing probes keep working.
+func (s *Server) healthcheck(_ *call, w http.ResponseWriter, _ *http.Request) (int, error) {
+	if err := s.cfg.Ready(); err != nil {
+		return 0, httpresult.Errorf(http.StatusInternalServerError, "%v", err)
+	}
+	return write(w, http.StatusOK, "text/plain; charset=utf-8", []byte("OK")), nil
+}
+
+//go:embed openapi.yaml
+var openAPI []byte
+
+func serveOpenAPI(_ *call, w http.ResponseWriter, _ *http.Request) (int, error) {
+	return write(w, http.StatusOK, "application/yaml", openAPI), nil
+}
+
+// write sends a reply and returns its status.
+func write(w http.ResponseWriter, status int, contentType string, body []byte) int {
+	w.Header()["Content-Type"] = []string{contentType}
+	w.WriteHeader(status)
+	_, _ = w.Write(body) // fails only if the client has disconnected
+	return status
+}

@@ -1,0 +1,97 @@
+package httpresult
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+
+	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/internal/request/httprate"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/proxy/access"
+)
+
+// statusError is an error with the HTTP status that reports it.
+type statusError struct {
+	status int
+	detail string
+}
+
+// Error implements error.
+func (e *statusError) Error() string { return e.detail }
+
+// Errorf returns an error for which StatusOf gives status.
+func Errorf(status int, format string, a ...any) error {
+	return &statusError{status, fmt.Sprintf(format, a...)}
+}
+
+// StatusOf returns the HTTP status that reports err.
+func StatusOf(err error) int {
+	if e, ok := errors.AsType[*statusError](err); ok {
+		return e.status
+	}
+	switch {
+	case errors.Is(err, access.ErrUnauthenticated):
+		return http.StatusUnauthorized
+	case errors.Is(err, access.ErrForbidden):
+		return http.StatusForbidden
+	case errors.Is(err, decide.ErrInvalid), errors.Is(err, limit.ErrTooManyIDs):
+		return http.StatusBadRequest
+	}
+	return http.StatusServiceUnavailable
+}
+
+// WriteError sends err as a problem, and returns its status.
+func WriteError(w http.ResponseWriter, err error) int {
+	status := StatusOf(err)
+	switch {
+	case status == http.StatusUnauthorized:
+		w.Header().Set("WWW-Authenticate", `Basic realm="rlserver"`)
+	case status == http.StatusServiceUnavailable && !errors.Is(err, decide.ErrOutcomeUnknown):
+		// Some libraries retry when they see this header, which is safe only if nothing was charged.
+		w.Header().Set("Retry-After", "1")
+	}
+	httprate.NewProblem(status, err.Error()).Write(w)
+	return status
+}
+
+// respWords finds what may be a RESP option in an error of the engine. It also finds quoted values,
+// so that an option's name inside a client's text is left alone.
+var respWords = regexp.MustCompile(`"(\\.|[^"\\])*"|\b(an ATTR|[A-Z]+)\b`)
+
+// WithFieldNames returns an error of the engine with the names of JSON fields in place of RESP options.
+func WithFieldNames(err error) error {
+	if errors.Is(err, decide.ErrTooManyAttrs) {
+		return &renamedError{err, fmt.Sprintf("attrs may have at most %d entries", decide.MaxAttrs)}
+	}
+	if bad, ok := errors.AsType[*limit.ArgError](err); ok && bad.Arg == "ATTR" {
+		return &renamedError{err, "attrs " + bad.Msg} // Msg begins with an attribute's name, which may be any word
+	}
+	return &renamedError{err, respWords.ReplaceAllStringFunc(err.Error(), fieldName)}
+}
+
+// fieldName returns the name in JSON of an option of a decision. It returns any other word unchanged.
+func fieldName(word string) string {
+	if word == "an ATTR" {
+		return "an entry of attrs"
+	}
+	for field := range decide.FieldsOf(decide.InAllow | decide.InCheck).All() {
+		if field.Word == word {
+			return field.Name
+		}
+	}
+	return word
+}
+
+// renamedError is an error with another text.
+type renamedError struct {
+	cause error
+	text  string
+}
+
+// Error implements error.
+func (e *renamedError) Error() string { return e.text }
+
+// Unwrap lets errors.Is find the kind of the cause.
+func (e *renamedError) Unwrap() error { return e.cause }

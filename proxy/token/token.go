@@ -1,0 +1,207 @@
+// Package token reads the claims of a visitor's JSON Web Token, so that a signed-in user can count as a client.
+// It authenticates nobody: a token that fails is only ignored. It keeps no token, and its errors quote nothing that
+// the provider has not signed.
+package token
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/internal/request/httprate"
+	"github.com/rlserver/rlserver/report/activity"
+)
+
+// earlyUse is how long before its time a token counts, because the provider's clock may be ahead.
+const earlyUse = 10 * time.Second
+
+// ErrSeveral says that a header has two tokens, of which the application may prefer either.
+var ErrSeveral = errors.New("the header Authorization has more than one token")
+
+// ErrMalformed is the reason for an opaque or an encrypted token.
+var ErrMalformed = errors.New("it is not a JSON Web Token")
+
+var errExpired = errors.New("it has expired")
+
+// Config holds the settings and the dependencies of a Verifier.
+type Config struct {
+	Keys      string // the URL or the file of the key set
+	Issuer    string
+	Audiences []string // a token needs one of them
+
+	Transport http.RoundTripper
+	Now       func() time.Time
+}
+
+// Verifier checks tokens against a provider's keys, which Follow fetches. It is safe for concurrent use.
+type Verifier struct {
+	cfg    Config
+	parser *jwt.Parser
+	keys   atomic.Pointer[keySet] // nil until a fetch succeeds
+
+	wanted  background.Signal   // asks Follow for a fetch
+	askedAt background.Reminder // limits those to one a minute
+
+	accepted, rejected  atomic.Uint64
+	fetchErr, rejection atomic.Pointer[string] // the latest of each
+}
+
+// New returns a Verifier that has no keys yet.
+func New(cfg Config) *Verifier {
+	v := &Verifier{cfg: cfg}
+	v.parser = jwt.NewParser(jwt.WithIssuer(cfg.Issuer), jwt.WithAudience(cfg.Audiences...), jwt.WithExpirationRequired(),
+		jwt.WithTimeFunc(cfg.Now), jwt.WithLeeway(earlyUse))
+	v.fetchErr.Store(new("the first fetch has not ended"))
+	v.rejection.Store(new(""))
+	return v
+}
+
+// Report adds the state of v, which may be nil, to a node's health.
+func (v *Verifier) Report(h *activity.Health) {
+	if v != nil {
+		h.Recent.AcceptedTokens, h.Recent.RejectedTokens = v.accepted.Load(), v.rejected.Load()
+		h.Tokens = activity.Tokens{HasKeys: v.keys.Load() != nil, FetchError: *v.fetchErr.Load(), Rejection: *v.rejection.Load()}
+	}
+}
+
+// Claims returns the values of the named claims of the token in a header, with "" for each that it lacks. The
+// caller must not change them. A token must have the first claim, unless that name is "". The error says why a
+// token fails, and without a token both results are nil. Claims never waits for the provider.
+func (v *Verifier) Claims(header string, names []string) (values []string, err error) {
+	keys, id := v.keys.Load(), cacheKey(header, names)
+	user, ok := keys.recall(id)
+	if !ok {
+		var text string
+		if text, err = findToken(header); text == "" {
+			return nil, err
+		}
+		if user, err = v.verify(keys, text, names); err == nil {
+			keys.users.Add(id, user)
+		}
+	}
+	if err == nil && !v.cfg.Now().Before(user.end) {
+		err = errExpired
+	}
+	if err != nil {
+		v.rejected.Add(1)
+		v.rejection.Store(new(fmt.Sprintf("%.300s", err)))
+		return nil, err
+	}
+	v.accepted.Add(1)
+	return user.values, nil
+}
+
+// signedIn is what remains of a token that has passed.
+type signedIn struct {
+	values []string
+	end    time.Time
+}
+
+func cacheKey(header string, names []string) [sha256.Size]byte {
+	text := make([]byte, 0, 2048) // most tokens fit, and then need no allocation
+	for _, name := range names {
+		text = append(append(text, name...), ' ')
+	}
+	return sha256.Sum256(append(append(text, '\n'), header...))
+}
+
+// findToken returns the word of header that has the shape of a token, or "". Applications accept one after any
+// scheme and in any white space, so these spellings must not avoid the user's limits.
+func findToken(header string) (found string, _ error) {
+	endsWord := func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune(`,;"=`, c) }
+	for word := range strings.FieldsFuncSeq(header, endsWord) {
+		isObject := strings.HasPrefix(word, "ey") || strings.HasPrefix(word, "ew") // "{" in base64
+		if !isObject || strings.Count(word, ".") < 2 {
+			continue
+		}
+		if found != "" && found != word {
+			return "", ErrSeveral
+		}
+		found = word
+	}
+	return found, nil
+}
+
+func (v *Verifier) verify(keys *keySet, text string, names []string) (signedIn, error) {
+	if keys == nil {
+		return signedIn{}, errors.New("there are no keys")
+	}
+	c := claims{jwt.MapClaims{}}
+	if _, err := v.parser.ParseWithClaims(text, &c, keys.lookup); err != nil {
+		return signedIn{}, v.explain(err, &c)
+	}
+	end, _ := c.GetExpirationTime() // the parser has checked it
+	user := signedIn{end: end.Time, values: make([]string, len(names))}
+	for i, name := range names {
+		user.values[i] = httprate.Bounded(claimText(c.MapClaims, name))
+	}
+	if names[0] != "" && user.values[0] == "" {
+		return signedIn{}, fmt.Errorf("it has no claim %q with one value", names[0])
+	}
+	return user, nil
+}
+
+// explain returns the reason for the parser's error. If the provider may have a new key, it asks for a fetch.
+func (v *Verifier) explain(err error, c *claims) error {
+	switch {
+	case errors.Is(err, jwt.ErrTokenMalformed):
+		return ErrMalformed
+	case !errors.Is(err, jwt.ErrTokenInvalidClaims):
+		if v.askedAt.Due(v.cfg.Now()) {
+			v.wanted.Notify()
+		}
+		return errors.New("no key of --jwks has signed it")
+	case errors.Is(err, jwt.ErrTokenInvalidIssuer):
+		issuer, _ := c.GetIssuer()
+		return fmt.Errorf("its issuer is %q, but --jwt-issuer is %q", issuer, v.cfg.Issuer)
+	case errors.Is(err, jwt.ErrTokenInvalidAudience):
+		audiences, _ := c.GetAudience()
+		return fmt.Errorf("its audiences are %q, but --jwt-audience has %q", audiences, v.cfg.Audiences)
+	case errors.Is(err, jwt.ErrTokenExpired):
+		return errExpired
+	}
+	return err
+}
+
+type claims struct{ jwt.MapClaims }
+
+// UnmarshalJSON keeps all digits of a number, which may be a user's ID.
+func (c *claims) UnmarshalJSON(text []byte) error {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	return decoder.Decode(&c.MapClaims)
+}
+
+// GetAudience falls back to client_id, because Cognito's access tokens have no audience.
+func (c *claims) GetAudience() (jwt.ClaimStrings, error) {
+	return jwt.MapClaims{"aud": cmp.Or(c.MapClaims["aud"], c.MapClaims["client_id"])}.GetAudience()
+}
+
+// claimText returns the value at a path such as org.id, or "". A name may have dots, as in https://example.com/plan.
+// A list counts only if it has one entry, because providers keep no order.
+func claimText(object map[string]any, path string) string {
+	value := object[path]
+	if list, isList := value.([]any); isList && len(list) == 1 {
+		value = list[0]
+	}
+	switch value.(type) {
+	case string, json.Number, bool:
+		return fmt.Sprint(value)
+	}
+	for i, c := range path {
+		if inner, isObject := object[path[:i]].(map[string]any); c == '.' && isObject {
+			return claimText(inner, path[i+1:])
+		}
+	}
+	return ""
+}
