@@ -11,21 +11,21 @@ import (
 	"github.com/rlserver/rlserver/report/display"
 )
 
-// fullMemory is the share of --max-memory from which a node gets a note, as in the alert
+// fullMemory is the fraction of --max-memory from which a node gets a note, as in the alert
 // RlserverMemoryFillsUp.
 const fullMemory = 0.9
 
-// Abandoned requests are reported from this number in a minute, if they are also this share of the decisions, as
+// Abandoned requests are reported from this number in a minute, if they are also this fraction of the decisions, as
 // in the alert RlserverCallersGiveUp.
 const (
-	manyAbandoned  = 10
-	abandonedShare = 0.01
+	manyAbandoned     = 10
+	abandonedFraction = 0.01
 )
 
-// Fallbacks need attention from this number in a second, if they are also this share of the decisions.
+// Fallbacks need attention from this number in a second, if they are also this fraction of the decisions.
 const (
-	manyFallbacks = 1
-	fallbackShare = 0.05
+	manyFallbacks    = 1
+	fallbackFraction = 0.05
 )
 
 // findings collects what is wrong with a cluster. No other code judges its health.
@@ -97,10 +97,10 @@ func (f *findings) judgeFallbacks(rates adminapi.Rates) {
 	if rates.Fallbacks == 0 {
 		return
 	}
-	share := rates.Fallbacks / max(rates.Allowed+rates.Denied, rates.Fallbacks)
-	problem := display.Percent(share) + " % of the decisions of the last 10 seconds were fallbacks"
+	fraction := rates.Fallbacks / max(rates.Allowed+rates.Denied, rates.Fallbacks)
+	problem := display.Percent(fraction) + " % of the decisions of the last 10 seconds were fallbacks"
 	const action = "If this lasts, look for overload or a bad network. The logs of the nodes with fallbacks name the cause."
-	if rates.Fallbacks >= manyFallbacks && share >= fallbackShare {
+	if rates.Fallbacks >= manyFallbacks && fraction >= fallbackFraction {
 		f.add(adminapi.TopicFallbacks, "", problem, action)
 	} else {
 		f.note(adminapi.TopicFallbacks, "", problem, action)
@@ -165,8 +165,8 @@ func (f *findings) judgeNode(h *activity.Health, status *adminapi.Status) {
 	const moreMemory = "Raise --max-memory, or find the source of the keys."
 	recent(adminapi.TopicMemory, h.Recent.NoRoom, "failed decisions because its memory is full", moreMemory)
 	recent(adminapi.TopicMemory, h.Recent.Evicted, "evicted keys that were in use", moreMemory)
-	if share := display.Share(h.Memory, h.MemoryLimit); share >= fullMemory && h.Recent.NoRoom+h.Recent.Evicted == 0 {
-		f.note(adminapi.TopicMemory, name, "uses "+display.Percent(share)+" % of its memory for keys", moreMemory)
+	if fraction := display.Fraction(h.Memory, h.MemoryLimit); fraction >= fullMemory && h.Recent.NoRoom+h.Recent.Evicted == 0 {
+		f.note(adminapi.TopicMemory, name, "uses "+display.Percent(fraction)+" % of its memory for keys", moreMemory)
 	}
 	recent(adminapi.TopicServer, h.Recent.Panics, "failed commands because of a bug", "Report the stack traces in its log.")
 	recent(adminapi.TopicServer, h.Recent.Refused, "refused connections at --max-clients",
@@ -195,7 +195,7 @@ func (f *findings) judgeReadiness(name, why string, status *adminapi.Status) {
 // judgeAbandoned reports callers that left before the answer. That is a note if their visitors may have left.
 func (f *findings) judgeAbandoned(name string, recent *activity.Counters) {
 	many := func(n uint64) bool {
-		return n >= manyAbandoned && float64(n) >= abandonedShare*float64(recent.Allowed+recent.Denied)
+		return n >= manyAbandoned && float64(n) >= abandonedFraction*float64(recent.Allowed+recent.Denied)
 	}
 	switch {
 	case many(recent.TimedOut):

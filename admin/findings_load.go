@@ -18,7 +18,7 @@ const (
 	topSeconds = 120
 )
 
-// judgeLoad suggests PREFETCH for each policy with a bucket that alone gets more than an owner's even share of all
+// judgeLoad suggests PREFETCH for each policy with a bucket that alone gets more than an owner's even part of all
 // requests. Denied requests do not count, because PREFETCH does nothing for them.
 func (f *findings) judgeLoad(status *adminapi.Status, report *activity.Report, view *policy.View) {
 	owners := 0

@@ -8,10 +8,10 @@ import (
 	"github.com/rlserver/rlserver/report/display"
 )
 
-// Rejected tokens are reported from this number in a minute, if they are also this share of a node's tokens.
+// Rejected tokens are reported from this number in a minute, if they are also this fraction of a node's tokens.
 const (
-	manyRejected  = 10
-	rejectedShare = 0.9
+	manyRejected     = 10
+	rejectedFraction = 0.9
 )
 
 // judgeTokens reports a node that counts signed-in users by their addresses, or that soon may.
@@ -26,7 +26,7 @@ func (f *findings) judgeTokens(name string, h *activity.Health) {
 		f.note(adminapi.TopicServer, name, "cannot fetch the keys for tokens, and uses the last ones: "+keysError, checkProvider)
 	}
 	rejected, all := h.Recent.RejectedTokens, h.Recent.RejectedTokens+h.Recent.AcceptedTokens
-	if rejected >= manyRejected && float64(rejected) >= rejectedShare*float64(all) {
+	if rejected >= manyRejected && float64(rejected) >= rejectedFraction*float64(all) {
 		problem := fmt.Sprintf("has rejected %s of %s tokens in the last minute, the latest because %s",
 			display.Count(rejected), display.Count(all), display.Readable(h.Tokens.Rejection))
 		f.add(adminapi.TopicServer, name, problem,

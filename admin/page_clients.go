@@ -100,7 +100,7 @@ func mostUsed(all []activity.Usage) *activity.Usage {
 		return cmp.Or(
 			cmp.Compare(oneIf(a.Limit == 0), oneIf(b.Limit == 0)),
 			cmp.Compare(oneIf(usedUp(&a)), oneIf(usedUp(&b))),
-			cmp.Compare(display.Share(a.Used, a.Limit), display.Share(b.Used, b.Limit)),
+			cmp.Compare(display.Fraction(a.Used, a.Limit), display.Fraction(b.Used, b.Limit)),
 			cmp.Compare(a.Limit, b.Limit),
 		)
 	}))
@@ -211,7 +211,7 @@ func (s *Server) listBuckets(ctx context.Context, v *clientsView, q ops.UsageQue
 	}
 	all := s.withAllowedOverage(page.Usage)
 	slices.SortFunc(all, func(a, b activity.Usage) int {
-		return cmp.Or(cmp.Compare(display.Share(b.Listed()), display.Share(a.Listed())), cmp.Compare(a.Bucket, b.Bucket))
+		return cmp.Or(cmp.Compare(display.Fraction(b.Listed()), display.Fraction(a.Listed())), cmp.Compare(a.Bucket, b.Bucket))
 	})
 	for _, u := range all[:min(len(all), bucketsShown)] {
 		link := topSubject(activity.Top{Policy: cmp.Or(u.Policy, q.Name), Bucket: u.Bucket, Client: u.Client}).URL("/")

@@ -97,9 +97,9 @@ func resourceTiles(nodes []adminapi.Node) []tile {
 			continue
 		}
 		disks[n.Figures.Disk]++
-		if share := display.Share(n.Figures.MemoryBytes, n.Figures.MemoryLimit); share > fullest {
-			fullest = share
-			memory.Value, memory.About = display.Percent(share)+" %", "on the fullest node"
+		if fraction := display.Fraction(n.Figures.MemoryBytes, n.Figures.MemoryLimit); fraction > fullest {
+			fullest = fraction
+			memory.Value, memory.About = display.Percent(fraction)+" %", "on the fullest node"
 		}
 	}
 	if failing, slow := disks[adminapi.DiskFailing], disks[adminapi.DiskSlow]; failing > 0 {
@@ -122,7 +122,7 @@ type keyRow struct {
 	adminapi.TopRow
 
 	Link  string
-	Share int64 // bar width in percent of the highest count, 1 to 100
+	Width int64 // bar width in percent of the highest count, 1 to 100
 }
 
 // keyRows returns the first topShown rows that pass keep.

@@ -39,8 +39,8 @@ func (s *localLimiter) bucket(q decisionKey, l Limit, now time.Duration) (*local
 	for _, b := range key.buckets {
 		specs = append(specs, b.limit.spec())
 		if b.limit.Window == l.Window { // as limit.Inherit does
-			share := min(float64(l.Units)/float64(b.limit.Units), 1)
-			units = max(units, math.Floor(math.Ceil(used(b)-unitRounding)*share+unitRounding))
+			fraction := min(float64(l.Units)/float64(b.limit.Units), 1)
+			units = max(units, math.Floor(math.Ceil(used(b)-unitRounding)*fraction+unitRounding))
 		}
 	}
 	i := limit.Nearest(specs, l.spec())

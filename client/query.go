@@ -50,7 +50,7 @@ func (r *policyCache) deniesAnyQuery(q *decisionKey, denied *Decision) bool {
 	return !policy.readsQuery(q)
 }
 
-// readsQuery reports whether the query of q can choose the policy, its bucket or a share of that.
+// readsQuery reports whether the query of q can choose the policy, its bucket or a contender for that.
 func (r *cachedPolicy) readsQuery(q *decisionKey) bool {
 	return r.selectedByQuery(q) || strings.Contains(r.per, queryPrefix) || strings.Contains(r.fair, queryPrefix)
 }

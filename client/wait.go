@@ -177,7 +177,7 @@ func refuseFutile(ctx context.Context, limit Limit, d Decision) (Decision, error
 }
 
 // paused reports whether a leaky bucket is paused for longer than a full queue takes. A full queue has
-// room after one unit's share of its length. Wait is rounded up to a millisecond. If no server answers,
+// room after one unit's part of its length. Wait is rounded up to a millisecond. If no server answers,
 // only this Client's own pauses count.
 func (c *Client) paused(ctx context.Context, q *decisionKey) bool {
 	d, err := c.askServer(ctx, q, callOptions{cost: 1, peek: true}, c.now())

@@ -132,7 +132,7 @@ type stableMembers struct {
 }
 
 // assignAfter is how long the membership of a new cluster must be stable before the slots are first
-// assigned, so that nodes that start together all get a share. Later members get theirs through
+// assigned, so that nodes that start together all get a part. Later members get theirs through
 // handovers.
 const assignAfter = time.Second
 

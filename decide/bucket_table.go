@@ -10,7 +10,7 @@ const (
 	tableBytes   = 16 << 20 // the memory of one bucketTable
 	tableShards  = 16
 	tableSamples = 8   // rows that one eviction compares
-	rowBytes     = 320 // a row without its key and its log, and its share of the map
+	rowBytes     = 320 // a row without its key and its log, and its part of the map
 )
 
 // bucketTable holds a value for each of some buckets, in bounded memory. If that is full, it evicts the

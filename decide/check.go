@@ -258,11 +258,11 @@ func (e *Engine) setBucket(bucket *policy.Ask, keys *[]byte, rule *policy.Rule, 
 	key := slices.Clip((*keys)[from:])
 	fillBucket(bucket, rule, slot, key)
 	if rule.Fair != nil {
-		*keys = rule.Share(*keys, about)
-		bucket.Share = slices.Clip((*keys)[from+len(key):])
+		*keys = rule.Contender(*keys, about)
+		bucket.Contender = slices.Clip((*keys)[from+len(key):])
 	}
 	if about.Secrets != nil && e.cfg.Store.UsesLabels() {
-		bucket.Key, bucket.Share = about.MarkSecrets(key), about.MarkSecrets(bucket.Share)
+		bucket.Key, bucket.Contender = about.MarkSecrets(key), about.MarkSecrets(bucket.Contender)
 	}
 	if err := rule.CheckBucket(about); err != nil {
 		return &kindError{ErrInvalid, err}
@@ -403,11 +403,11 @@ func (k *check) copyFrom(src *check) {
 	k.stocked = append(k.stocked, src.stocked...)
 }
 
-// ownKey replaces the key and the share of bucket with copies in k.keys.
+// ownKey replaces the key and the contender of bucket with copies in k.keys.
 func (k *check) ownKey(bucket *policy.Ask) {
 	bucket.Key = k.own(bucket.Key)
-	if bucket.Share != nil {
-		bucket.Share = k.own(bucket.Share)
+	if bucket.Contender != nil {
+		bucket.Contender = k.own(bucket.Contender)
 	}
 }
 

@@ -77,7 +77,7 @@ func (part *ownerPart) mayChargeEarly() bool {
 			return false
 		}
 		// A request of the other policy could change the bucket's rate, which rules out a give-back.
-		if bucket.Spec.Algorithm == limit.TokenBucket && rule.Name != "" && part.e.cfg.Policies.View().Shares(rule) {
+		if bucket.Spec.Algorithm == limit.TokenBucket && rule.Name != "" && part.e.cfg.Policies.View().HasSharedBucket(rule) {
 			return false
 		}
 	}

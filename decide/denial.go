@@ -21,7 +21,7 @@ type remoteBucket struct {
 // denial is a cached "denied" reply from a bucket's owner. Until it expires, this node denies
 // matching requests without forwarding them. It is immutable.
 type denial struct {
-	ref           policy.Ask // the denied bucket; holds its own copies of the key and the share
+	ref           policy.Ask // the denied bucket; holds its own copies of the key and the contender
 	policyVersion uint64
 	slotVersion   uint64
 	units         int64          // how many units the denied request needed
@@ -73,7 +73,7 @@ func (d *denial) refilled(now int64) int64 {
 func (d *denial) matches(b *remoteBucket) bool {
 	return d.policyVersion == b.policyVersion && d.slotVersion == b.slotVersion && d.ref.Slot == b.ref.Slot &&
 		d.ref.Spec == b.ref.Spec && d.ref.Strict == b.ref.Strict && bytes.Equal(d.ref.Key, b.ref.Key) &&
-		bytes.Equal(d.ref.Share, b.ref.Share)
+		bytes.Equal(d.ref.Contender, b.ref.Contender)
 }
 
 // covers reports whether d can answer a request for the given number of units. If that is more than
@@ -108,7 +108,7 @@ func (d *denial) decide(req limit.Request, now int64) limit.Decision {
 // because the owner's reply does not say when each used unit becomes available again.
 func (d *denial) remaining(now int64) int64 {
 	switch {
-	case d.ref.Share != nil: // the client may not take all of them
+	case d.ref.Contender != nil: // the client may not take all of them
 		return d.decision.Remaining
 	case now >= d.fullAt:
 		return d.decision.Limit

@@ -56,7 +56,7 @@ func (c *denialCache) find(b remoteBucket, req *limit.Request, arrived int64) (f
 	if req.ID != 0 { // only the bucket's owner knows whether this ID already has a reservation
 		return found
 	}
-	entries, set, tag := c.set(shareOrKey(b.ref))
+	entries, set, tag := c.set(contenderOrKey(b.ref))
 	all := c.tags[set].Load()
 	for i := range entries {
 		if uint8(all>>(8*i)) != tag {
@@ -64,7 +64,7 @@ func (c *denialCache) find(b remoteBucket, req *limit.Request, arrived int64) (f
 		}
 		switch d := entries[i].Load(); {
 		case d == nil || arrived >= d.expires+denialTime || !d.matches(&b):
-		case d.ref.Share != nil && d.sent <= c.lastReturn(d.ref.Key).Load(): // deleteKey does not find the sets of shares
+		case d.ref.Contender != nil && d.sent <= c.lastReturn(d.ref.Key).Load(): // deleteKey does not find the sets of contenders
 		case !d.covers(unitsNeeded(b.ref.Request(*req))):
 			found.otherCosts = true
 		case arrived >= d.expires:
@@ -81,7 +81,7 @@ func (c *denialCache) find(b remoteBucket, req *limit.Request, arrived int64) (f
 // decision.WaitMS, but at most one second (denialTime), counted from when the request was sent. So
 // the cache never denies a client that has waited as long as it was told to.
 func (c *denialCache) store(b remoteBucket, req limit.Request, decision limit.Decision, sent, now int64) {
-	if len(shareOrKey(b.ref)) > maxDenialKey || req.ID != 0 || b.ref.Spec.Algorithm == limit.Concurrency {
+	if len(contenderOrKey(b.ref)) > maxDenialKey || req.ID != 0 || b.ref.Spec.Algorithm == limit.Concurrency {
 		return
 	}
 	if b.ref.Penalty != 0 && !b.ref.Trial {
@@ -91,7 +91,7 @@ func (c *denialCache) store(b remoteBucket, req limit.Request, decision limit.De
 		return // reserved units may be the cause, and their settlement ends the denial or lets a penalty start
 	}
 	d := new(newDenial(b, req, decision, sent, now))
-	entries, set, tag := c.set(shareOrKey(b.ref))
+	entries, set, tag := c.set(contenderOrKey(b.ref))
 	if sent < c.returnedAt[set].Load() {
 		return
 	}
@@ -100,7 +100,7 @@ func (c *denialCache) store(b remoteBucket, req limit.Request, decision limit.De
 		old := entries[i].Load()
 		if old != nil && old.units == d.units && old.matches(&b) {
 			way, d.traffic = i, old.traffic
-			d.ref.Key, d.ref.Share = old.ref.Key, old.ref.Share
+			d.ref.Key, d.ref.Contender = old.ref.Key, old.ref.Contender
 			break
 		}
 		if expiry(old) < expiry(entries[way].Load()) {
@@ -114,7 +114,7 @@ func (c *denialCache) store(b remoteBucket, req limit.Request, decision limit.De
 			return
 		}
 		d.traffic = &deniedTraffic{gate: gate{permits: 1}}
-		d.ref.Key, d.ref.Share = bytes.Clone(b.ref.Key), bytes.Clone(b.ref.Share)
+		d.ref.Key, d.ref.Contender = bytes.Clone(b.ref.Key), bytes.Clone(b.ref.Contender)
 	}
 	entries[way].Store(d)
 	if sent < c.returnedAt[set].Load() { // deleteKey ran meanwhile, and may have missed d
@@ -135,7 +135,7 @@ func expiry(d *denial) int64 {
 // deleteCostlier deletes the bucket's cached denials of requests that needed more than the given
 // units. The caller is about to charge the bucket, which would make their cached waits too short.
 func (c *denialCache) deleteCostlier(b remoteBucket, units int64) {
-	c.deleteFunc(shareOrKey(b.ref), func(d *denial) bool { return d.units > units && d.matches(&b) })
+	c.deleteFunc(contenderOrKey(b.ref), func(d *denial) bool { return d.units > units && d.matches(&b) })
 }
 
 func (c *denialCache) deleteFunc(key []byte, del func(*denial) bool) {

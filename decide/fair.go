@@ -12,11 +12,11 @@ func (r *Result) Busy() bool {
 	return deniedForNow && r.Rule != nil && r.Rule.Fair != nil && !r.Rule.CountsBy("client")
 }
 
-// shareOrKey returns what a decision on bucket is about: the client's share of a fair bucket, and otherwise the whole
+// contenderOrKey returns what a decision on bucket is about: the contender for a fair bucket, and otherwise the whole
 // bucket. Denials are cached under it, and requests are counted by it.
-func shareOrKey(bucket *policy.Ask) []byte {
-	if bucket.Share != nil {
-		return bucket.Share
+func contenderOrKey(bucket *policy.Ask) []byte {
+	if bucket.Contender != nil {
+		return bucket.Contender
 	}
 	return bucket.Key
 }

@@ -78,14 +78,14 @@ func (c *cachedCounter) get(rule *policy.Rule, all *policyCounts) *policyCounter
 // countPolicy counts a policy's decision for a bucket.
 func (e *Engine) countPolicy(counter *policyCounter, rule *policy.Rule, bucket *policy.Ask, denied bool, now int64) {
 	e.tell(rule, denied)
-	e.tops.Count(counter.seat(), rule, bucket.Slot, shareOrKey(bucket), denied, counter.countDecision(denied), now)
+	e.tops.Count(counter.seat(), rule, bucket.Slot, contenderOrKey(bucket), denied, counter.countDecision(denied), now)
 }
 
 // countShadow counts what a shadow policy would have decided for a bucket.
 func (e *Engine) countShadow(rule *policy.Rule, bucket *policy.Ask, denied bool, now int64) {
 	e.tell(rule, denied)
 	counter := e.policyCounts.counter(rule.Name)
-	e.tops.Count(counter.seat(), rule, bucket.Slot, shareOrKey(bucket), denied, counter.countShadow(denied), now)
+	e.tops.Count(counter.seat(), rule, bucket.Slot, contenderOrKey(bucket), denied, counter.countShadow(denied), now)
 }
 
 func (e *Engine) tell(rule *policy.Rule, denied bool) {

@@ -31,7 +31,7 @@ type idIndex struct {
 
 const (
 	maxUnindexed = 8      // tables with at most this many entries are searched linearly
-	idEntryBytes = 32 + 6 // one entry and its share of the index
+	idEntryBytes = 32 + 6 // one entry and its part of the index
 )
 
 // find appends the positions of id's entries to buf, in ascending order.

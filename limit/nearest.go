@@ -27,7 +27,7 @@ func Nearest(stored []Spec, spec Spec) int {
 }
 
 // Inherit gives b, a key's new bucket of spec, what it takes over from other, the key's bucket of from, unless b has as much.
-// It takes over only within one window: the used units if spec has the higher limit, and otherwise the used share, rounded down.
+// It takes over only within one window: the used units if spec has the higher limit, and otherwise the used fraction, rounded down.
 // So 10 of 100 become 10 of 1,000, 2 of 20, or 0 of 5. other is not changed, and its request IDs are not copied.
 func Inherit(spec Spec, b *Bucket, from Spec, other *Bucket, now int64) {
 	if spec.Window != from.Window || !keepsIDs(from, spec) {

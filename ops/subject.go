@@ -191,9 +191,9 @@ func (q *inquiry) readBucket(subject search) (search, error) {
 		q.bucket, q.name = listed, listed.Bucket // the given name may have the secret
 		values, _ = listed.Values(rule)
 	}
-	if share, isShare := q.bucket.ShareValues(rule); isShare {
-		values = share
-		q.bucket = bucketname.Of(rule, bucketname.With(policy.Request{}, share))
+	if contender, isContender := q.bucket.ContenderValues(rule); isContender {
+		values = contender
+		q.bucket = bucketname.Of(rule, bucketname.With(policy.Request{}, contender))
 	}
 	if !rule.HasBuckets() {
 		q.bucket, q.bucketless = bucketname.Name{}, rule

@@ -10,8 +10,8 @@ import (
 	"github.com/rlserver/rlserver/report/display"
 )
 
-// namedShares is how many of those who share a fair bucket a note names.
-const namedShares = 3
+// namedContenders is how many of those who share a fair bucket a note names.
+const namedContenders = 3
 
 // fairNotes says for each row of a fair bucket who has asked for most of it, with any of the bucket's policies.
 func (q *inquiry) fairNotes(report *activity.Report) (notes []string) {
@@ -27,7 +27,7 @@ func (q *inquiry) fairNotes(report *activity.Report) (notes []string) {
 		var busiest []string
 		for _, top := range (TopQuery{Asked: true}).Rank(q.caller, report) {
 			name := bucketname.Name{Policy: top.Policy, Bucket: top.Bucket}
-			if len(busiest) < namedShares && q.isShareOf(name, row) {
+			if len(busiest) < namedContenders && q.contendsFor(name, row) {
 				busiest = append(busiest, fmt.Sprintf("%s (%s, of which it denied %s)",
 					display.Readable(q.withoutSecret(top.Bucket)), display.Count(top.Count), display.Count(denied[name])))
 			}
@@ -40,12 +40,12 @@ func (q *inquiry) fairNotes(report *activity.Report) (notes []string) {
 	return notes
 }
 
-// isShareOf reports whether a name that RL.TOP lists belongs to the fair bucket of row.
-func (q *inquiry) isShareOf(name bucketname.Name, row *foundRow) bool {
+// contendsFor reports whether a name that RL.TOP lists belongs to the fair bucket of row.
+func (q *inquiry) contendsFor(name bucketname.Name, row *foundRow) bool {
 	rule := q.view.Get(name.Policy)
 	if rule == nil || rule.BucketName() != row.rule.BucketName() {
 		return false
 	}
-	values, isShare := name.ShareValues(rule)
-	return isShare && bucketname.Of(row.rule, bucketname.With(policy.Request{}, values)) == row.Name
+	values, isContender := name.ContenderValues(rule)
+	return isContender && bucketname.Of(row.rule, bucketname.With(policy.Request{}, values)) == row.Name
 }

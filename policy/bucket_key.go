@@ -19,8 +19,8 @@ type Ask struct {
 	// Policy is the result of Rule.Ref. A forwarded charge lacks it while its sender or any member runs release 0.7.0.
 	Policy *Ref
 
-	// Share is the result of Rule.Share if the policy has FAIR, and otherwise nil. A receiver must copy it to retain it.
-	Share []byte
+	// Contender is the result of Rule.Contender if the policy has FAIR, and otherwise nil. A receiver must copy it to retain it.
+	Contender []byte
 
 	// Cost replaces the request's cost for this bucket if HasCost is set.
 	Cost int64

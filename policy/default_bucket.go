@@ -162,7 +162,7 @@ func (v *View) plansFor(r *Rule) (plans []*Rule) {
 
 // alone returns r in a bucket that no quota of v has: that of old, which may be nil, or else one named after r.
 func (v *View) alone(r, old *Rule) *Rule {
-	if r.isQuota() && old.isQuota() && !v.Shares(old) {
+	if r.isQuota() && old.isQuota() && !v.HasSharedBucket(old) {
 		return r.inBucket(old.BucketName())
 	}
 	name := r.Name
@@ -197,8 +197,8 @@ func (v *View) appliesBeside(r *Rule, bucket string) bool {
 	for c := range r.combinations() {
 		for other := range v.combinationsFor(v.lookup(c.sampleOfClient())) {
 			o := other.rule
-			shares := o.BucketName() == bucket && o.Name != r.Name && o.Mode == Enforce
-			if shares && c.rank() == other.rank() && c.overlaps(other) {
+			sameBucket := o.BucketName() == bucket && o.Name != r.Name && o.Mode == Enforce
+			if sameBucket && c.rank() == other.rank() && c.overlaps(other) {
 				return true
 			}
 		}

@@ -2,8 +2,8 @@ package policy
 
 import "github.com/rlserver/rlserver/limit"
 
-// earlyShare is the divisor of a bucket's available units that gives the most units in doubt.
-const earlyShare = 8
+// earlyDivisor is the divisor of a bucket's available units that gives the most units in doubt.
+const earlyDivisor = 8
 
 // MayChargeEarly reports whether the bucket may be charged for req before the request's other buckets are known
 // to allow it. available is the number of units that the bucket has before the charge. inDoubt is the number of
@@ -15,8 +15,8 @@ func (a *Ask) MayChargeEarly(req limit.Request, available, inDoubt int64) bool {
 	if req.ID != 0 || a.Penalty != 0 || !a.Spec.Algorithm.Refunds() {
 		return false
 	}
-	return (inDoubt+a.Request(req).Cost)*earlyShare <= available+inDoubt
+	return (inDoubt+a.Request(req).Cost)*earlyDivisor <= available+inDoubt
 }
 
-// Shares reports whether another policy charges the buckets of r too.
-func (v *View) Shares(r *Rule) bool { return v.sharer(r.BucketName(), r.Name) != nil }
+// HasSharedBucket reports whether another policy charges the buckets of r too.
+func (v *View) HasSharedBucket(r *Rule) bool { return v.sharer(r.BucketName(), r.Name) != nil }

@@ -102,16 +102,16 @@ func (r *Rule) fairWarnings() (all []Warning) {
 	return all
 }
 
-// ShareNames returns the attributes of PER and then those of FAIR.
-func (r *Rule) ShareNames() []string { return slices.Concat(r.perNames(), r.Fair) }
+// ContenderNames returns the attributes of PER and then those of FAIR.
+func (r *Rule) ContenderNames() []string { return slices.Concat(r.perNames(), r.Fair) }
 
-// Share appends to dst the key of the request's share of its bucket. That is the key which the bucket would have if PER
+// Contender appends to dst the key of the request's sender among those who share its bucket. That is the key which the bucket would have if PER
 // also had the attributes of FAIR. The rule must have FAIR.
-func (r *Rule) Share(dst []byte, req *Request) []byte {
+func (r *Rule) Contender(dst []byte, req *Request) []byte {
 	var text [maxPerText]byte
 	start := len(dst)
 	dst = r.Bucket(dst, req)
-	dst = slices.Replace(dst, start, start+len(r.keyPrefix), r.sharePrefix...)
+	dst = slices.Replace(dst, start, start+len(r.keyPrefix), r.contenderPrefix...)
 	for _, name := range r.Fair {
 		value := r.perValue(text[:0], req, name)
 		if len(value) > MaxValue {

@@ -75,8 +75,8 @@ func TestShares(t *testing.T) {
 		{"PER - FAIR path.1,query.q ENDPOINT /shops/*", target("/shops/7?q=tea"), []string{"7", "tea"}},
 	} {
 		r := mustRead(t, "p LIMIT 100 WINDOW 1s "+c.words)
-		name, names, values, complete := ParseBucket(r.Share([]byte("kept"), c.req)[len("kept"):])
-		if name != "p" || !complete || !slices.Equal(names, r.ShareNames()) || !slices.Equal(values, c.want) {
+		name, names, values, complete := ParseBucket(r.Contender([]byte("kept"), c.req)[len("kept"):])
+		if name != "p" || !complete || !slices.Equal(names, r.ContenderNames()) || !slices.Equal(values, c.want) {
 			t.Errorf("%s: got %q with %q, want %q", c.words, names, values, c.want)
 		}
 		if got := pick(new(View).Set(r), c.req); got != "p" {
@@ -84,7 +84,7 @@ func TestShares(t *testing.T) {
 		}
 	}
 	r := mustRead(t, fairCeiling+"FAIR user")
-	one, other := r.Share(nil, request("user="+long+"1")), r.Share(nil, request("user="+long+"2"))
+	one, other := r.Contender(nil, request("user="+long+"1")), r.Contender(nil, request("user="+long+"2"))
 	if len(one) > MaxValue || slices.Equal(one, other) {
 		t.Errorf("the shares of long values are %q and %q", one, other)
 	}

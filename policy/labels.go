@@ -68,7 +68,7 @@ func MarkedNames(key []byte) (names []string) {
 	return names
 }
 
-// MarkSecrets returns a key of the request's bucket or share, with marks on the values that q.Secrets names.
+// MarkSecrets returns a key of the request's bucket or contender, with marks on the values that q.Secrets names.
 func (q *Request) MarkSecrets(key []byte) []byte {
 	names := q.Secrets
 	if _, hasUser := q.attr("user"); !hasUser && slices.Contains(names, attrClient) {

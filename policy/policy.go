@@ -234,8 +234,8 @@ type Rule struct {
 	sameSince uint64          // version since which only limits and failure settings changed; 0 means Version
 	ref       *Ref            // the result of Ref
 
-	sharePrefix []byte // keyPrefix for the results of Share
-	namesBucket bool   // it was written with BUCKET, if only with its own name; see View.AssignBuckets
+	contenderPrefix []byte // keyPrefix for the results of Contender
+	namesBucket     bool   // it was written with BUCKET, if only with its own name; see View.AssignBuckets
 
 	perTarget  []targetPart
 	queryAttrs []string // the names of the ATTRs that stand for parameters of the query

@@ -16,8 +16,8 @@ const generationKeys = 2_000_000
 // Once the young generation is full, it replaces the old one. The zero value is empty.
 type RevokedKeys struct{ old, young btree.Map[uint64, uint64] }
 
-// Unshare keeps later additions out of the copies of r that exist now.
-func (r *RevokedKeys) Unshare() { r.young = *r.young.Copy() }
+// Detach keeps later additions out of the copies of r that exist now.
+func (r *RevokedKeys) Detach() { r.young = *r.young.Copy() }
 
 // Add notes that a change has revoked key.
 func (r *RevokedKeys) Add(key KeyHash, id uint64) {

@@ -29,7 +29,7 @@ func (r *Rule) compileKeys() {
 	}
 	r.keyPrefix = r.keyPrefixOf(r.perNames())
 	if r.Fair != nil {
-		r.sharePrefix = []byte(r.keyPrefixOf(r.ShareNames()))
+		r.contenderPrefix = []byte(r.keyPrefixOf(r.ContenderNames()))
 	}
 }
 
@@ -124,7 +124,7 @@ func (r *Rule) checkSharing(other *Rule) error {
 	return cmp.Or(
 		differing("SCOPE", r.Scope, other.Scope),
 		differing("PER", r.keyPrefix, other.keyPrefix),
-		differing("FAIR", string(r.sharePrefix), string(other.sharePrefix)),
+		differing("FAIR", string(r.contenderPrefix), string(other.contenderPrefix)),
 		differing("PREFIX4", r.Prefix4, other.Prefix4),
 		differing("PREFIX6", r.Prefix6, other.Prefix6),
 		differing("COST", r.Cost, other.Cost),

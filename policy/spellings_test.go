@@ -22,8 +22,8 @@ func TestUserAndIPStandForClientAndAddress(t *testing.T) {
 		if !bytes.Equal(r.Bucket(nil, plain), r.Bucket(nil, sent)) || !bytes.Equal(r.Home(nil, plain), r.Home(nil, sent)) {
 			t.Errorf("PER %s: the bucket %q or its slot differs from %q", words, r.Bucket(nil, plain), r.Bucket(nil, sent))
 		}
-		if r.Fair != nil && !bytes.Equal(r.Share(nil, plain), r.Share(nil, sent)) {
-			t.Errorf("PER %s: the share is %q", words, r.Share(nil, plain))
+		if r.Fair != nil && !bytes.Equal(r.Contender(nil, plain), r.Contender(nil, sent)) {
+			t.Errorf("PER %s: the share is %q", words, r.Contender(nil, plain))
 		}
 	}
 	v := withRecords(t, viewOf(t, "p PER user"), RecordChange{Name: "ada"})

@@ -48,7 +48,7 @@ func starOf(attr string) int {
 
 // compileTarget finds the names in PER, FAIR and ATTR that stand for parts of the target.
 func compileTarget(r *Rule) error {
-	for _, name := range r.ShareNames() {
+	for _, name := range r.ContenderNames() {
 		part := targetPart{name: name, star: starOf(name), parameter: parameterOf(name), secret: input.IsSecret(name)}
 		hasStar := func(x condition) bool { return x.endpoint.star(part.star) >= 0 }
 		if part.parameter != "" || part.star > 0 && slices.ContainsFunc(r.list(attrEndpoint), hasStar) {

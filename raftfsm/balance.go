@@ -3,7 +3,7 @@ package raftfsm
 import "fmt"
 
 // Balance is the rebalancing mode. It controls whether the cluster moves slots automatically to
-// give all members an equal share. Draining and stopping members lose their slots in every mode.
+// give all members an equal part. Draining and stopping members lose their slots in every mode.
 type Balance uint8
 
 // Rebalancing modes.

@@ -31,11 +31,11 @@ func (v *View) changedSince(before *View) func(slot uint16) bool {
 		if newEpoch[v.slots.owners[slot]] || v.Slot(slot) != before.Slot(slot) {
 			return true
 		}
-		return !sharedGaps && !v.Gaps(slot).shares(before.Gaps(slot))
+		return !sharedGaps && !v.Gaps(slot).sameList(before.Gaps(slot))
 	}
 }
 
-// shares reports whether both values have the same list in memory. They are equal then, because Gaps is immutable.
-func (g Gaps) shares(other Gaps) bool {
+// sameList reports whether both values have the same list in memory. They are equal then, because Gaps is immutable.
+func (g Gaps) sameList(other Gaps) bool {
 	return len(g.list) == len(other.list) && (len(g.list) == 0 || &g.list[0] == &other.list[0])
 }

@@ -127,10 +127,10 @@ func (t *pausingTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 // handleBeside calls handle if the heartbeat changes neither the term nor the role, and reports whether it did.
 func (t *pausingTransport) handleBeside(rpc raft.RPC, handle func(raft.RPC)) bool {
 	r := t.raft.Load()
-	if r == nil || t.beside.share(t.ctx) != nil {
+	if r == nil || t.beside.rLock(t.ctx) != nil {
 		return false
 	}
-	defer t.beside.unshare()
+	defer t.beside.rUnlock()
 	beat, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if !ok || r.State() != raft.Follower || beat.Term > r.CurrentTerm() {
 		return false

@@ -14,7 +14,7 @@ type Base account.Base
 
 const (
 	baseBytes     = 96 // a Base without its log
-	baseListBytes = 64 // a bucket's share of slotGaps.bases
+	baseListBytes = 64 // a bucket's part of slotGaps.bases
 )
 
 // slotGaps exists while a slot has gaps, or bases or marks of former ones. The slot's lock guards it.

@@ -28,7 +28,7 @@ type part struct {
 	charges bool          // the bucket changes if the request is allowed
 	idState limit.IDState // whether the request ID was unknown, in flight or ended before this call
 
-	share uint64 // the shareHash of Ask.Share, or 0 without one
+	contender uint64 // the contenderHash of Ask.Contender, or 0 without one
 
 	penalty      int64 // Ask.Penalty
 	trial        bool  // Ask.Trial
@@ -67,8 +67,8 @@ func (s *Store) decideMulti(holder *Held, how taking, asks []Ask, req limit.Requ
 		p := &t.parts[i]
 		s.setPolicyArgs(&p.decideArgs, &asks[i], holder, &req, now)
 		p.penalty, p.trial = asks[i].Penalty, asks[i].Trial
-		if share := asks[i].Share; share != nil {
-			p.share = s.shareHash(share)
+		if contender := asks[i].Contender; contender != nil {
+			p.contender = s.contenderHash(contender)
 		}
 		isSame := func(other Ask) bool { return other.Slot == asks[i].Slot && string(other.Key) == string(asks[i].Key) }
 		if slices.ContainsFunc(asks[:i], isSame) {
@@ -242,7 +242,7 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 			since = s.since(p.slot, p.entry, stored, &p.spec, p.now)
 		}
 		grown += s.apply(&p.change, p.entry, func() bool {
-			if p.share != 0 {
+			if p.contender != 0 {
 				s.chargeFair(p, stored, since, d)
 			} else {
 				d.Make(stored, &p.spec, &p.bucket, since, p.now, &p.req)

@@ -131,8 +131,8 @@ func (x *extra) reservations() *limit.Reservations {
 // The heap bytes that count towards the memory limit. Tests compare them with the real heap.
 const (
 	entryBytes = 32  // the entry struct
-	indexBytes = 24  // an entry's share of the tree, the lookup cache and the slab's overhead, at typical load
-	extraBytes = 40  // the extra struct and a share of its chunk's extras, if the entry has one
+	indexBytes = 24  // an entry's part of the tree, the lookup cache and the slab's overhead, at typical load
+	extraBytes = 40  // the extra struct and a part of its chunk's extras, if the entry has one
 	rareBytes  = 24  // the rare struct, if the entry has request IDs or a pause
 	pauseBytes = 16  // in addition, for a pause
 	specBytes  = 128 // each distinct spec in the spec table

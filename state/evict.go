@@ -11,12 +11,12 @@ import (
 )
 
 // If a new bucket does not fit, the store takes a sample of buckets. It deletes the full ones, which
-// changes no decision. If none is full, it evicts the eighth with the lowest cost: the used share of
+// changes no decision. If none is full, it evicts the eighth with the lowest cost: the used fraction of
 // the capacity times the time until the bucket is full. So, unlike with LRU, a flood of new keys evicts
 // its own keys and not those being limited. That holds within each rank; see rank.go.
 //
 // Both factors are needed. By time alone, an exhausted sliding log would be evicted before newer
-// logs with one unit each, and any per-day bucket would outlast any per-minute bucket. By share
+// logs with one unit each, and any per-day bucket would outlast any per-minute bucket. By fraction
 // alone, a bucket that refills in a moment could outlast one that needs a day.
 //
 // A search evicts at most one bucket that costs clearly more than the new one. Its sample may have
@@ -73,18 +73,18 @@ func costAfter(spec *limit.Spec, d *limit.Decision) int64 {
 	return costOfUse(spec, d.Remaining, min(max(d.ResetMS, 0), math.MaxInt64/1_000_000)*1e6)
 }
 
-// costOfUse returns the used share of the capacity times fullIn, and at least 1. The units of a quota's fixed window
+// costOfUse returns the used fraction of the capacity times fullIn, and at least 1. The units of a quota's fixed window
 // may be billed, so they cost as much on its last day as on its first.
 func costOfUse(spec *limit.Spec, remaining, fullIn int64) int64 {
 	capacity := max(spec.Capacity(), 1)
 	if policy.KeepsPrevious(*spec) {
 		fullIn = spec.Window
-		capacity, remaining = spec.Limit, remaining-spec.Overage() // or else any share of a large overage would be 0
+		capacity, remaining = spec.Limit, remaining-spec.Overage() // or else any fraction of a large overage would be 0
 	}
 	used := min(max(capacity-remaining, 0), capacity) // so Div64 cannot overflow
 	high, low := bits.Mul64(uint64(used), uint64(fullIn))
-	share, _ := bits.Div64(high, low, uint64(capacity))
-	return max(int64(share), 1)
+	fraction, _ := bits.Div64(high, low, uint64(capacity))
+	return max(int64(fraction), 1)
 }
 
 // costsMore reports whether cost exceeds other by more than a quarter.

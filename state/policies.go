@@ -21,7 +21,7 @@ func (by *caller) DecideAll(asks []Ask, req limit.Request, now int64, out []limi
 	switch {
 	case len(asks) == 0:
 		return true, nil
-	case len(asks) == 1 && asks[0].Penalty == 0 && asks[0].Share == nil:
+	case len(asks) == 1 && asks[0].Penalty == 0 && asks[0].Contender == nil:
 		var q decideArgs
 		s.setPolicyArgs(&q, &asks[0], holder, &req, now)
 		if s.view().MayDetour(q.key, now) && !req.Overdraw {
@@ -54,7 +54,7 @@ func (s *Store) setPolicyArgs(q *decideArgs, ask *Ask, holder *Held, req *limit.
 }
 
 // PeekCopy is a peek at this node's copy of a policy's bucket, or else of an RL.ALLOW key, whoever owns it.
-// It ignores Ask.Share, starts no penalty, and waits for no transaction.
+// It ignores Ask.Contender, starts no penalty, and waits for no transaction.
 func (s *Store) PeekCopy(ask *Ask, ofPolicy bool, req limit.Request, now int64) limit.Decision {
 	req.Peek = true
 	t := multiDecide{parts: []part{{penalty: ask.Penalty}}}

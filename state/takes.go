@@ -30,14 +30,14 @@ type takeList struct {
 // takeRecord records one charge of one bucket, so that GiveBack can undo it.
 type takeRecord struct {
 	taking
-	entry   *entry // nil once the bucket is deleted
-	hash    uint64 // identifies the bucket then
-	at      int64
-	taken   limit.Taken
-	request uint64 // the client's request ID (limit.Request.ID), or 0 if it sent none
-	once    bool   // limit.Request.Once; such a charge is undone like one without an ID
-	share   uint64 // as in part
-	refills bool   // its units can return before its window ends, unlike those of a fixed window
+	entry     *entry // nil once the bucket is deleted
+	hash      uint64 // identifies the bucket then
+	at        int64
+	taken     limit.Taken
+	request   uint64 // the client's request ID (limit.Request.ID), or 0 if it sent none
+	once      bool   // limit.Request.Once; such a charge is undone like one without an ID
+	contender uint64 // as in part
+	refills   bool   // its units can return before its window ends, unlike those of a fixed window
 
 	// repeats has the further calls with the request ID, which have charged nothing. The client may learn that any
 	// of them was allowed, so the charge stays until all are given back.
@@ -123,8 +123,8 @@ func (s *Store) GiveBack(id TakeID, slot uint16, key []byte, now int64) bool {
 		if !undone {
 			return t.early && hasExpired(t.at, c.spec, now)
 		}
-		if t.share != 0 {
-			s.shares().giveBack(t.share, c.spec, now, t.taken.Units())
+		if t.contender != 0 {
+			s.contenders().giveBack(t.contender, c.spec, now, t.taken.Units())
 		}
 		for j := i + 1; j < len(takes); j++ {
 			if takes[j].entry == e {
@@ -162,7 +162,7 @@ func (t *multiDecide) recordTake(p *part) {
 	}
 	record := takeRecord{
 		taking: t.taking, entry: sl.find(&p.address), hash: p.hash, at: p.now,
-		taken: limit.Took(p.spec, &p.bucket, p.req.Cost), request: p.req.ID, once: p.req.Once, share: p.share,
+		taken: limit.Took(p.spec, &p.bucket, p.req.Cost), request: p.req.ID, once: p.req.Once, contender: p.contender,
 		refills: p.spec.Algorithm != limit.FixedWindow,
 	}
 	list, most := sl.takes, maxTakes

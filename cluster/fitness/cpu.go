@@ -12,7 +12,7 @@ const (
 type CPUUse struct {
 	Cores  int     `json:"cores"`
 	Used   float64 `json:"used"`    // in cores
-	CanRun float64 `json:"can_run"` // the share of the time, for which punctual timers are a sample
+	CanRun float64 `json:"can_run"` // the fraction of the time, for which punctual timers are a sample
 }
 
 // busy reports whether the process uses much of what it can get. Two of three nodes get half as much again in a drain.

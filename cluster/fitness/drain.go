@@ -6,8 +6,8 @@ import (
 	"github.com/rlserver/rlserver/report/activity"
 )
 
-// memoryShare is the part of --max-memory that a drain must not make a member exceed.
-const memoryShare = 0.9
+// memoryFraction is the part of --max-memory that a drain must not make a member exceed.
+const memoryFraction = 0.9
 
 // drainPlan says whether a slow member can be drained. The leader and the advice for the operator both follow it.
 type drainPlan struct {
@@ -46,7 +46,7 @@ func (c *Cluster) planDrain(slow Member) drainPlan {
 
 // loadObstacle returns why the heirs might fare no better with the work of the slow member, or "".
 func (c *Cluster) loadObstacle(slow *Report, heirs []Member) string {
-	share := slow.Memory / int64(len(heirs)) // with its replicas, which move too
+	portion := slow.Memory / int64(len(heirs)) // with its replicas, which move too
 	mostCPU := 0.0
 	for _, m := range heirs {
 		r := c.Reports[m.ID]
@@ -54,7 +54,7 @@ func (c *Cluster) loadObstacle(slow *Report, heirs []Member) string {
 		if !r.CPU.hasReserve() {
 			return m.Name + " is short of CPU"
 		}
-		if r.MaxMemory > 0 && float64(r.Memory+share) > memoryShare*float64(r.MaxMemory) {
+		if r.MaxMemory > 0 && float64(r.Memory+portion) > memoryFraction*float64(r.MaxMemory) {
 			return m.Name + " lacks the memory"
 		}
 		if c.diskVerdict(r.Syncs).Cause != "" { // a handover waits for the heir's disk

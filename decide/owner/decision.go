@@ -43,7 +43,7 @@ const (
 	bucketCalendar
 	bucketPenalty
 	bucketTrial // only with bucketPenalty
-	bucketShare
+	bucketContender
 	bucketFlagsEnd
 )
 
@@ -257,8 +257,8 @@ func appendSpec(b []byte, bucket *policy.Ask) []byte {
 	if bucket.Penalty != 0 {
 		flags |= bucketPenalty | flagIf(bucket.Trial, bucketTrial)
 	}
-	if bucket.Share != nil {
-		flags |= bucketShare
+	if bucket.Contender != nil {
+		flags |= bucketContender
 	}
 	b = append(b, byte(bucket.Spec.Algorithm), flags)
 	for _, n := range []int64{bucket.Spec.Limit, bucket.Spec.Window, bucket.Spec.Burst} {
@@ -273,8 +273,8 @@ func appendSpec(b []byte, bucket *policy.Ask) []byte {
 	if bucket.Penalty != 0 {
 		b = binary.AppendUvarint(b, uint64(bucket.Penalty))
 	}
-	if flags&bucketShare != 0 {
-		b = wire.AppendBytes(b, bucket.Share)
+	if flags&bucketContender != 0 {
+		b = wire.AppendBytes(b, bucket.Contender)
 	}
 	return b
 }
@@ -304,9 +304,9 @@ func readSpec(r *wire.Reader, bucket *policy.Ask) {
 		bucket.Penalty = r.AtMost(limit.MaxWindow)
 		r.Require(flags&bucketPenalty != 0 && limit.ValidWindow(bucket.Penalty))
 	}
-	bucket.Share = nil
-	if flags&bucketShare != 0 {
-		bucket.Share = r.Bytes()
-		r.Require(len(bucket.Share) > 0 && spec.Algorithm == limit.TokenBucket && bucket.Penalty == 0)
+	bucket.Contender = nil
+	if flags&bucketContender != 0 {
+		bucket.Contender = r.Bytes()
+		r.Require(len(bucket.Contender) > 0 && spec.Algorithm == limit.TokenBucket && bucket.Penalty == 0)
 	}
 }

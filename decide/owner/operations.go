@@ -74,7 +74,7 @@ func (o *Refund) refundPolicy(s *Store, now int64) (err error) {
 		plan = s.All.Bill(o.Ref.Slot, o.Ref.Key, now).Current.Plan
 	}
 	o.Returned, o.Remaining, o.Found, err = s.Buckets.RefundPolicy(o.Ref.Slot, o.Ref.Key, o.Units, now)
-	s.All.RefundShare(&o.Ref, o.Returned, now)
+	s.All.RefundContender(&o.Ref, o.Returned, now)
 	if !o.Found || plan.Limit == 0 {
 		return err
 	}

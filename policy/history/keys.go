@@ -88,7 +88,7 @@ func (l *Log) noteRevoked(id uint64, o Origin, edits []Edit) {
 	if o.undoes() != 0 {
 		return
 	}
-	l.Revoked.Unshare()
+	l.Revoked.Detach()
 	var slice yield.Slice
 	for _, e := range edits {
 		slice.Check()

@@ -189,7 +189,7 @@ func keysOf(rule *policy.Rule, add func(key string)) {
 			addAttr(attr.Name)
 		}
 	}
-	for _, name := range rule.ShareNames() {
+	for _, name := range rule.ContenderNames() {
 		addAttr(name)
 	}
 }

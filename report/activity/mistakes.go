@@ -9,8 +9,8 @@ import (
 const (
 	// lastingSteps is the number of recent steps that must have mistakes.
 	lastingSteps = 3
-	// highShare is the least share of a route's requests that must be mistakes.
-	highShare = 0.1
+	// highFraction is the least fraction of a route's requests that must be mistakes.
+	highFraction = 0.1
 	// maxCause is the length in bytes of the longest Mistake.Cause.
 	maxCause = 300
 )
@@ -67,7 +67,7 @@ func (r *routeMistakes) expire(now int64) {
 	r.steps = slices.DeleteFunc(r.steps, func(s mistakeStep) bool { return s.number < now/int64(Step)-recentSteps })
 }
 
-// Lasting returns the mistakes that have lasted, and that are a high share of their route's requests.
+// Lasting returns the mistakes that have lasted, and that are a high fraction of their route's requests.
 func (m *Mistakes) Lasting(now int64) (all []Mistake) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -82,7 +82,7 @@ func (m *Mistakes) Lasting(now int64) (all []Mistake) {
 		}
 		// A request counts as a mistake before it counts as answered.
 		found.Requests = max(m.Requests(route)-r.steps[0].requestsBefore, found.Count)
-		if float64(found.Count) >= highShare*float64(found.Requests) {
+		if float64(found.Count) >= highFraction*float64(found.Requests) {
 			all = append(all, found)
 		}
 	}

@@ -75,10 +75,10 @@ func (n Name) Values(rule *policy.Rule) (values []input.Pair, ok bool) {
 	return values, ok && !cut && len(values) == max(len(rule.Per), 1) && rule.Lacks(about) == ""
 }
 
-// ShareValues returns the values of rule's PER and FAIR if the name is that of a share of a fair bucket, as RL.TOP
+// ContenderValues returns the values of rule's PER and FAIR if the name is that of a contender for a fair bucket, as RL.TOP
 // lists it.
-func (n Name) ShareValues(rule *policy.Rule) (values []input.Pair, ok bool) {
-	names := rule.ShareNames()
+func (n Name) ContenderValues(rule *policy.Rule) (values []input.Pair, ok bool) {
+	names := rule.ContenderNames()
 	switch {
 	case rule.Fair == nil, n.Bucket == onlyBucket, n.Bucket == "":
 		return nil, false

@@ -52,14 +52,14 @@ func Rate(perSecond float64) string {
 
 // Percent formats a fraction from 0 to 1 as a percentage. It never rounds to 0 or 100, and
 // returns "< 0.1" or "> 99.9" instead.
-func Percent(share float64) string {
+func Percent(fraction float64) string {
 	switch {
-	case share > 0 && share < 0.001:
+	case fraction > 0 && fraction < 0.001:
 		return "< 0.1"
-	case share < 1 && share > 0.999:
+	case fraction < 1 && fraction > 0.999:
 		return "> 99.9"
 	}
-	return strings.TrimSuffix(strconv.FormatFloat(share*100, 'f', 1, 64), ".0")
+	return strings.TrimSuffix(strconv.FormatFloat(fraction*100, 'f', 1, 64), ".0")
 }
 
 // Bytes formats a size such as "1.5 GB". Units are powers of 1,024, as in --max-memory.
@@ -113,8 +113,8 @@ func Plural(n int, noun string) string {
 	return fmt.Sprint(n, " ", noun)
 }
 
-// Share returns the fraction of limit that is used.
-func Share(used, limit int64) float64 { return float64(used) / float64(max(limit, 1)) }
+// Fraction returns the fraction of limit that is used.
+func Fraction(used, limit int64) float64 { return float64(used) / float64(max(limit, 1)) }
 
 // NamesShown is the number of addresses or nodes that a finding or a verdict lists.
 const NamesShown = 3

@@ -75,7 +75,7 @@ func (s *Set) Apply(d Delta) *Set {
 			return b.finish()
 		case precedes(removed.peek(), r):
 			removed.advance()
-		case old.pagePrecedes(added.peek()) && old.pagePrecedes(removed.peek()) && b.share(old.rest):
+		case old.pagePrecedes(added.peek()) && old.pagePrecedes(removed.peek()) && b.reuse(old.rest):
 			old.skipPage()
 		case precedes(r, added.peek()) && precedes(r, removed.peek()):
 			b.add(old.advance())

@@ -184,8 +184,8 @@ func (b *builder) addPage(page []Range) {
 	s.count += len(page)
 }
 
-// share adds a page of another set, unless the open ranges are too few for a page of their own.
-func (b *builder) share(page []Range) bool {
+// reuse adds a page of another set, unless the open ranges are too few for a page of their own.
+func (b *builder) reuse(page []Range) bool {
 	if len(b.open) >= pageSize/2 {
 		b.cut(len(b.open))
 	}

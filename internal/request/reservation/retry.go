@@ -15,7 +15,7 @@ const (
 	// maxEnding limits the number of reservations whose END is being retried. This bounds memory use
 	// during an outage.
 	maxEnding = 1 << 12
-	// MaxUndoing is the share of maxEnding that undos may use. Every new request can cause an undo
+	// MaxUndoing is the part of maxEnding that undos may use. Every new request can cause an undo
 	// during an outage, so the other retries are kept for Settle and Release.
 	MaxUndoing = maxEnding / 4
 )

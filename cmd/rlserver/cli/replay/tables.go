@@ -30,8 +30,8 @@ func (t *Table) add(cells ...any) {
 	t.Rows = append(t.Rows, row)
 }
 
-// share returns n with its percentage of all.
-func share(n, all int64) string {
+// withPercent returns n with its percentage of all.
+func withPercent(n, all int64) string {
 	switch {
 	case n == 0:
 		return "0"
@@ -50,8 +50,8 @@ func (r *Report) Overview() [][]string {
 	}
 	if len(r.Policies) > 0 {
 		rows = append(rows,
-			[]string{"denied", share(r.Denied, r.Requests)},
-			[]string{"denied clients", share(r.DeniedClients, r.Clients)})
+			[]string{"denied", withPercent(r.Denied, r.Requests)},
+			[]string{"denied clients", withPercent(r.DeniedClients, r.Clients)})
 	}
 	if r.Refused > 0 {
 		rows = append(rows, []string{"refused", fmt.Sprintf("%d, first at %v", r.Refused, r.FirstRefused)})
@@ -82,8 +82,8 @@ func (r *Report) policyTables() []*Table {
 	impossible := newTable("Cannot be replayed", "POLICY", "REASON")
 	for _, p := range r.Policies {
 		if p.Requests > 0 {
-			denied := share(p.Denied, p.Requests)
-			applied.add(p.Name, p.Kind, p.Requests, denied, p.Clients, share(p.DeniedClients, p.Clients))
+			denied := withPercent(p.Denied, p.Requests)
+			applied.add(p.Name, p.Kind, p.Requests, denied, p.Clients, withPercent(p.DeniedClients, p.Clients))
 		}
 		if p.CannotReplay != "" {
 			impossible.add(p.Name, p.CannotReplay)
@@ -93,7 +93,7 @@ func (r *Report) policyTables() []*Table {
 	}
 	clients := newTable("Most denied clients", "CLIENT", "REQUESTS", "DENIED", "IN SHADOW", "BY")
 	for _, c := range r.MostDenied {
-		clients.add(c.Client, c.Requests, share(c.Denied, c.Requests), c.ShadowDenied, strings.Join(c.Policies, ", "))
+		clients.add(c.Client, c.Requests, withPercent(c.Denied, c.Requests), c.ShadowDenied, strings.Join(c.Policies, ", "))
 	}
 	return []*Table{applied, clients, unused, impossible}
 }
@@ -103,17 +103,17 @@ func (r *Report) candidateTables() (tables []*Table) {
 		title := "Candidate limits per client and " + window.name + " (token bucket)"
 		t := newTable(title, "LIMIT", "DENIED CLIENTS", "DENIED REQUESTS")
 		for _, c := range r.replay.candidates[w].shown() {
-			t.add(c.Limit, share(c.DeniedClients, r.Clients), share(c.Denied, r.Requests))
+			t.add(c.Limit, withPercent(c.DeniedClients, r.Clients), withPercent(c.Denied, r.Requests))
 		}
 		tables = append(tables, t)
 	}
 	clients := newTable("Busiest clients (a token bucket allows peaks of up to twice its limit)", "CLIENT", "REQUESTS", "PEAK SECOND", "PEAK MINUTE", "PEAK HOUR")
 	for _, c := range r.BusiestClients {
-		clients.add(c.Client, share(c.Requests, r.Requests), c.Peak["second"], c.Peak["minute"], c.Peak["hour"])
+		clients.add(c.Client, withPercent(c.Requests, r.Requests), c.Peak["second"], c.Peak["minute"], c.Peak["hour"])
 	}
 	endpoints := newTable("Busiest endpoints", "REQUESTS", "ENDPOINT")
 	for _, e := range r.BusiestEndpoints {
-		endpoints.add(share(e.Requests, r.Requests), e.Endpoint)
+		endpoints.add(withPercent(e.Requests, r.Requests), e.Endpoint)
 	}
 	return append(tables, clients, endpoints)
 }

@@ -20,7 +20,7 @@ func newFairStore(t *testing.T) *Store {
 
 func shareOf(bucket, client string) []Ask {
 	spec := limit.Spec{Limit: 1000, Window: 1e9, Burst: 1000}
-	return []Ask{{Slot: Slot([]byte(bucket)), Key: []byte(bucket), Spec: spec, Share: []byte(bucket + "/" + client)}}
+	return []Ask{{Slot: Slot([]byte(bucket)), Key: []byte(bucket), Spec: spec, Contender: []byte(bucket + "/" + client)}}
 }
 
 func decideShare(t *testing.T, s *Store, asks []Ask, req limit.Request) limit.Decision {
@@ -79,7 +79,7 @@ func TestShareIsGivenBack(t *testing.T) {
 func TestManySharesKeepTheNoisy(t *testing.T) {
 	s, noisy := newFairStore(t), shareOf("b", "noisy")
 	decideShare(t, s, noisy, limit.Request{Cost: 250})
-	for i := range 3 * shareSets * shareWays {
+	for i := range 3 * contenderSets * contenderWays {
 		asks := shareOf(fmt.Sprint("org", i/100), fmt.Sprint(i))
 		if d := decideShare(t, s, asks, limit.Request{Cost: 1}); d.Remaining != int64(1000-i%100-1-15) {
 			t.Fatalf("client %d got %+v", i, d)

@@ -10,51 +10,51 @@ import (
 // This file applies limit.PeekFair to the buckets of policies with FAIR, and keeps what their clients were given.
 
 const (
-	shareSets = 1 << 14
-	shareWays = 8
+	contenderSets = 1 << 14
+	contenderWays = 8
 )
 
-// shareTable holds what up to 131,072 clients of fair buckets were lately given, in 4.1 MiB. It is neither saved nor
-// replicated. A share's keyed hash selects a set. If that is full, the share with the smallest part is forgotten,
+// contenderTable holds what up to 131,072 clients of fair buckets were lately given, in 4.1 MiB. It is neither saved nor
+// replicated. A contender's keyed hash selects a set. If that is full, the contender with the smallest part is forgotten,
 // so its client counts as quiet. No client is ever judged by what another was given.
 //
-// Each bucket also has a share under its own hash, which holds its current round. That share gets every charge, so
+// Each bucket also has a contender under its own hash, which holds its current round. That contender gets every charge, so
 // it is forgotten last.
-type shareTable [shareSets]shareSet
+type contenderTable [contenderSets]contenderSet
 
-type shareSet struct {
+type contenderSet struct {
 	mu     sync.Mutex
-	hashes [shareWays]uint64
-	given  [shareWays]share
+	hashes [contenderWays]uint64
+	given  [contenderWays]contender
 }
 
-// share is what was given in one round of a bucket. A new round begins when the bucket is full, for whatever reason,
+// contender is what was given in one round of a bucket. A new round begins when the bucket is full, for whatever reason,
 // or gets another rate. What was given in earlier rounds no longer counts.
-type share struct {
+type contender struct {
 	limit.Given
 	round uint64
 }
 
-func (s share) in(round uint64) limit.Given {
+func (s contender) in(round uint64) limit.Given {
 	if s.round != round {
 		return limit.Given{}
 	}
 	return s.Given
 }
 
-func (t *shareTable) get(hash uint64) share {
-	set := &t[hash%shareSets]
+func (t *contenderTable) get(hash uint64) contender {
+	set := &t[hash%contenderSets]
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	if way := slices.Index(set.hashes[:], hash); way >= 0 {
 		return set.given[way]
 	}
-	return share{}
+	return contender{}
 }
 
 // add records a charge of units, or their return if they are negative. used is as in limit.Given.Plus.
-func (t *shareTable) add(hash, round uint64, spec limit.Spec, now, used, units int64) {
-	set := &t[hash%shareSets]
+func (t *contenderTable) add(hash, round uint64, spec limit.Spec, now, used, units int64) {
+	set := &t[hash%contenderSets]
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	way := slices.Index(set.hashes[:], hash)
@@ -63,28 +63,28 @@ func (t *shareTable) add(hash, round uint64, spec limit.Spec, now, used, units i
 	}
 	if way < 0 {
 		way = set.smallest(now)
-		set.hashes[way], set.given[way] = hash, share{}
+		set.hashes[way], set.given[way] = hash, contender{}
 	}
-	set.given[way] = share{set.given[way].in(round).Plus(spec, now, used, units), round}
+	set.given[way] = contender{set.given[way].in(round).Plus(spec, now, used, units), round}
 }
 
 // giveBack records that units have returned to the bucket without a decision.
-func (t *shareTable) giveBack(hash uint64, spec limit.Spec, now, units int64) {
+func (t *contenderTable) giveBack(hash uint64, spec limit.Spec, now, units int64) {
 	t.add(hash, t.get(hash).round, spec, now, spec.Burst, -units)
 }
 
-// RefundShare takes units that RefundPolicy has returned to a bucket off ask.Share, if there is one.
-func (s *Store) RefundShare(ask *Ask, units, now int64) {
-	if ask.Share != nil && units > 0 {
-		s.shares().giveBack(s.shareHash(ask.Share), ask.Spec, now, units)
+// RefundContender takes units that RefundPolicy has returned to a bucket off ask.Contender, if there is one.
+func (s *Store) RefundContender(ask *Ask, units, now int64) {
+	if ask.Contender != nil && units > 0 {
+		s.contenders().giveBack(s.contenderHash(ask.Contender), ask.Spec, now, units)
 	}
 }
 
-// shareHash is never 0.
-func (s *Store) shareHash(share []byte) uint64 { return s.hash(share) | 1<<63 }
+// contenderHash is never 0.
+func (s *Store) contenderHash(contender []byte) uint64 { return s.hash(contender) | 1<<63 }
 
 // round returns the round of p's bucket, which is stored under a spec and has used units in use.
-func (t *shareTable) round(p *part, stored *limit.Spec, used int64) uint64 {
+func (t *contenderTable) round(p *part, stored *limit.Spec, used int64) uint64 {
 	round := t.get(p.hash).round
 	if used == 0 || stored.Limit != p.spec.Limit || stored.Window != p.spec.Window {
 		round++
@@ -92,8 +92,8 @@ func (t *shareTable) round(p *part, stored *limit.Spec, used int64) uint64 {
 	return round
 }
 
-// smallest returns a way whose share has faded, or else the one with the smallest part.
-func (set *shareSet) smallest(now int64) (way int) {
+// smallest returns a way whose contender has faded, or else the one with the smallest part.
+func (set *contenderSet) smallest(now int64) (way int) {
 	for i, given := range set.given {
 		if given.Until <= now {
 			return i
@@ -108,7 +108,7 @@ func (set *shareSet) smallest(now int64) (way int) {
 // mustLeaveMargin reports whether limit.PeekFair decides p. A request that was allowed earlier may finish, and a
 // cost of 0 reads the bucket as it is.
 func (p *part) mustLeaveMargin() bool {
-	return p.share != 0 && p.req.Cost > 0 && p.idState == limit.IDUnknown && !p.req.End
+	return p.contender != 0 && p.req.Cost > 0 && p.idState == limit.IDUnknown && !p.req.End
 }
 
 // peekFair is peek for a part that must leave a margin.
@@ -118,11 +118,11 @@ func (s *Store) peekFair(p *part) limit.Decision {
 	}
 	stored, bucket := s.specs.at(p.entry.bits), p.slot.bucket(p.entry)
 	since := s.since(p.slot, p.entry, stored, &p.spec, p.now)
-	round := s.shares().round(p, stored, limit.Used(*stored, &bucket, p.now))
-	return limit.PeekFair(*stored, p.spec, &bucket, since, p.now, p.req, s.shares().get(p.share).in(round))
+	round := s.contenders().round(p, stored, limit.Used(*stored, &bucket, p.now))
+	return limit.PeekFair(*stored, p.spec, &bucket, since, p.now, p.req, s.contenders().get(p.contender).in(round))
 }
 
-// chargeFair charges the loaded bucket of p, whose peek has returned d. The share gets what the bucket loses, so it
+// chargeFair charges the loaded bucket of p, whose peek has returned d. The contender gets what the bucket loses, so it
 // also follows a request that changes its cost.
 func (s *Store) chargeFair(p *part, stored *limit.Spec, since int64, d *limit.Decision) {
 	peeked, req := *d, p.req
@@ -130,11 +130,11 @@ func (s *Store) chargeFair(p *part, stored *limit.Spec, since int64, d *limit.De
 		req.Cost = peeked.Allowed
 	}
 	before := limit.UsedSince(*stored, p.spec, &p.bucket, since, p.now)
-	round := s.shares().round(p, stored, before)
+	round := s.contenders().round(p, stored, before)
 	d.Make(stored, &p.spec, &p.bucket, since, p.now, &req)
 	units := limit.Used(p.spec, &p.bucket, p.now) - before
-	s.shares().add(p.share, round, p.spec, p.now, before, units)
-	s.shares().add(p.hash, round, p.spec, p.now, before, units)
+	s.contenders().add(p.contender, round, p.spec, p.now, before, units)
+	s.contenders().add(p.hash, round, p.spec, p.now, before, units)
 	if p.mustLeaveMargin() {
 		d.Remaining = peeked.Remaining
 	}
