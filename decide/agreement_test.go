@@ -359,9 +359,9 @@ func (a *agreement) fail(format string, args ...any) {
 // plainCaller is a decide.Caller for a cluster whose slots never move.
 type plainCaller struct{}
 
-func (plainCaller) ID() int64              { return 1 }
-func (plainCaller) Decided(uint16, uint64) {}
-func (plainCaller) Undecided(int)          {}
-func (plainCaller) Owes() bool             { return false }
-func (plainCaller) InExec() bool           { return false }
-func (plainCaller) EndIsolation()          {}
+func (plainCaller) ID() int64                    { return 1 }
+func (plainCaller) Decided(uint16, uint64, bool) {}
+func (plainCaller) Undecided(int)                {}
+func (plainCaller) Owes() bool                   { return false }
+func (plainCaller) InExec() bool                 { return false }
+func (plainCaller) EndIsolation()                {}

@@ -165,8 +165,8 @@ func (c *blockingCall) ID() int64 { return c.id }
 
 // Decided implements Caller. It records that the result is valid only while this node owns the slot
 // at this version.
-func (c *blockingCall) Decided(slot uint16, version uint64) {
-	c.usedSlots = append(c.usedSlots, usedSlot{slot, version})
+func (c *blockingCall) Decided(slot uint16, version uint64, confirmed bool) {
+	c.usedSlots = append(c.usedSlots, usedSlot{slot: slot, version: version, confirmed: confirmed})
 }
 
 // Undecided implements Caller. It deletes the last n slot versions that Decided recorded.

@@ -201,7 +201,7 @@ func (part *ownerPart) useLocalSlots() bool {
 // leaveToCaller makes the check's Caller confirm the slots of a local part.
 func (part *ownerPart) leaveToCaller() {
 	for _, used := range part.usedSlots {
-		part.m.p.caller.Decided(used.slot, used.version)
+		part.m.p.caller.Decided(used.slot, used.version, used.confirmed)
 	}
 }
 

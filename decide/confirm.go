@@ -1,8 +1,6 @@
 package decide
 
 import (
-	"math"
-
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state"
@@ -36,32 +34,23 @@ func (e *Engine) ReadLease() Confirmation {
 	return Confirmation{e.cfg.Ownership, e.cfg.Ownership.MayAnswer()}
 }
 
-// anyVersion is the slot version of a result that needs only the lease, because it was confirmed early.
-const anyVersion = math.MaxUint64
-
-// ConfirmEarly is for a result whose reply must wait for other nodes. It returns the version that the caller
-// passes to StillOwns afterwards. If this node owns the slot now, a later handover takes the charge along, so
-// the result outlasts it. A handover gives running requests less time than a node waits for an owner.
-func (c Confirmation) ConfirmEarly(slot uint16, version uint64) uint64 {
-	if c.StillOwns(slot, version) {
-		return anyVersion
-	}
-	return version
-}
-
 // StillOwns reports whether this node has a valid lease and still owns slot at that version. If
 // not, the caller must discard a result decided in that slot, and send the result of AllowLost,
 // CheckLost or SlotLost instead.
-func (c Confirmation) StillOwns(slot uint16, version uint64) bool {
-	if version == anyVersion {
-		return c.leaseValid
+//
+// A result whose reply must wait for other nodes is checked before that wait too. If it has passed then, it is
+// confirmed, and needs only the lease: a later handover takes the charge along, so the result outlasts it.
+// A handover gives running requests less time than a node waits for an owner.
+func (c Confirmation) StillOwns(slot uint16, version uint64, confirmed bool) bool {
+	if !c.leaseValid {
+		return false
 	}
-	return c.leaseValid && c.ownership.Holds(slot, version)
+	return confirmed || c.ownership.Holds(slot, version)
 }
 
 func (c Confirmation) stillOwnsAll(slots usedSlots) bool {
 	for _, used := range slots {
-		if !c.StillOwns(used.slot, used.version) {
+		if !c.StillOwns(used.slot, used.version, used.confirmed) {
 			return false
 		}
 	}
@@ -72,27 +61,28 @@ func (c Confirmation) stillOwnsAll(slots usedSlots) bool {
 type usedSlots []usedSlot
 
 type usedSlot struct {
-	slot    uint16
-	version uint64
+	slot      uint16
+	confirmed bool // see Confirmation.StillOwns
+	version   uint64
 }
 
 // add appends slot if this node serves it, and reports whether it does.
 func (s *usedSlots) add(o Ownership, slot uint16) bool {
 	version, ok := o.Serve(slot)
 	if ok {
-		*s = append(*s, usedSlot{slot, version})
+		*s = append(*s, usedSlot{slot: slot, version: version})
 	}
 	return ok
 }
 
-// confirmEarly applies Confirmation.ConfirmEarly to all slots. Their results must be complete.
+// confirmEarly confirms the slots that this node still owns. Their results must be complete.
 func (s usedSlots) confirmEarly(e *Engine) {
 	if len(s) == 0 {
 		return
 	}
 	confirmation := e.ReadLease()
 	for i, used := range s {
-		s[i].version = confirmation.ConfirmEarly(used.slot, used.version)
+		s[i].confirmed = used.confirmed || confirmation.StillOwns(used.slot, used.version, false)
 	}
 }
 

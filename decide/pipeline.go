@@ -13,7 +13,8 @@ type Caller interface {
 	// ID returns an arbitrary number for choosing a counter shard, to reduce contention.
 	ID() int64
 	// Decided records that the reply to the current request depends on a slot version.
-	Decided(slot uint16, version uint64)
+	// Confirmation.StillOwns takes the same arguments.
+	Decided(slot uint16, version uint64, confirmed bool)
 	// Undecided deletes the last n records of Decided.
 	Undecided(n int)
 	// Owes reports whether there are unsent replies to earlier requests that are valid only while
@@ -85,7 +86,7 @@ func (p *Pipeline) locate(slot uint16) (version uint64, local bool, err error) {
 	// If an earlier request for the slot is queued for forwarding, forward this one too, even if
 	// this node has gained the slot since. Otherwise they would run in the wrong order.
 	if local && !p.queue.contains(slot) {
-		p.caller.Decided(slot, version)
+		p.caller.Decided(slot, version, false)
 		return version, true, nil
 	}
 	if !p.forwards() {

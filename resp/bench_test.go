@@ -16,7 +16,7 @@ func (*decider) Command(s *resp.Session, w *resp.Writer, args [][]byte, _ int64)
 		w.Simple("PONG")
 		return
 	}
-	s.Decided(uint16(len(args[1])), 1)
+	s.Decided(uint16(len(args[1])), 1, false)
 	w.Array(5)
 	for _, n := range [...]int64{1, 100, 99, 0, 864_000} {
 		w.Int(n)

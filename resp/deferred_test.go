@@ -268,7 +268,7 @@ type deferringHandler struct {
 
 func (b *deferringHandler) Command(s *resp.Session, w *resp.Writer, args [][]byte, now int64) {
 	if string(args[0]) == "BREAK" {
-		s.Decided(1, 7)
+		s.Decided(1, 7, false)
 		if string(args[len(args)-1]) == "boom" {
 			s.Defer(b.p)
 			panic("secret")

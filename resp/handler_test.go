@@ -135,14 +135,14 @@ func (h *handler) run(s *resp.Session, w *resp.Writer, name string, args [][]byt
 	case "DECIDE": // DECIDE slot [slot ...] makes its reply depend on owning each slot
 		w.Array(len(args) - 1)
 		for _, arg := range args[1:] {
-			s.Decided(uint16(number(arg)), 7)
+			s.Decided(uint16(number(arg)), 7, false)
 			w.Int(int64(number(arg)))
 		}
 	case "WAIT": // WAIT text [slot] waits, then echoes text; it calls Decided before and after
 		p := &wait{text: string(args[1]), again: len(args) > 3}
 		if len(args) > 2 {
 			p.slot = uint16(number(args[2]))
-			s.Decided(p.slot, 7)
+			s.Decided(p.slot, 7, false)
 		}
 		h.waits = append(h.waits, p)
 		s.Wait(p)
@@ -150,7 +150,7 @@ func (h *handler) run(s *resp.Session, w *resp.Writer, name string, args [][]byt
 		p := &wait{text: string(args[1]), h: h, deferred: true}
 		if len(args) > 2 {
 			p.slot = uint16(number(args[2]))
-			s.Decided(p.slot, 7)
+			s.Decided(p.slot, 7, false)
 		}
 		if len(args) > 3 {
 			p.again, p.panics = string(args[3]) == "again", string(args[3]) == "boom"
@@ -168,7 +168,7 @@ func (h *handler) run(s *resp.Session, w *resp.Writer, name string, args [][]byt
 		}
 		w.Int(int64(h.answered))
 	case "BOOM":
-		s.Decided(1, 7)
+		s.Decided(1, 7, false)
 		w.Array(2)
 		w.Simple("secret")
 		panic("secret")
@@ -241,7 +241,7 @@ func (p *wait) Finish(s *resp.Session, w *resp.Writer, _ int64) {
 		return
 	}
 	if p.slot != 0 {
-		s.Decided(p.slot, 7)
+		s.Decided(p.slot, 7, false)
 	}
 	if !p.deferred {
 		w.BulkString(p.text)

@@ -3,9 +3,10 @@ package resp
 // Decided records that a reply is valid only while this node owns the hash slot Slot at Version. A
 // slot's version changes whenever its owner changes.
 type Decided struct {
-	Slot    uint16
-	Version uint64
-	Lost    bool // set by Handler.Settle if this node may no longer serve the slot
+	Version   uint64
+	Slot      uint16
+	Confirmed bool // this node still owned the slot when the reply began to wait for other nodes
+	Lost      bool // set by Handler.Settle if this node may no longer serve the slot
 
 	proto    int // RESP version of the reply
 	src      frameRef
@@ -14,8 +15,10 @@ type Decided struct {
 
 // Decided records that the running command's reply depends on owning slot at the given slot
 // version. Handler.Settle checks the ownership before the reply is sent.
-func (s *Session) Decided(slot uint16, version uint64) {
-	s.decided = append(s.decided, Decided{Slot: slot, Version: version, proto: s.out.proto, src: s.src, from: s.replyStart})
+func (s *Session) Decided(slot uint16, version uint64, confirmed bool) {
+	s.decided = append(s.decided, Decided{
+		Slot: slot, Version: version, Confirmed: confirmed, proto: s.out.proto, src: s.src, from: s.replyStart,
+	})
 }
 
 // Owes reports whether earlier commands of the batch have unsent replies that are valid only while
