@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"log/slog"
+
+	"github.com/rlserver/rlserver/proxy"
 )
 
 // Options holds what a node gets from the surrounding program. The zero value is valid.
@@ -14,7 +16,7 @@ type Options struct {
 
 	// NewEnvoy creates the server for Envoy's calls. Without it, the node has neither --grpc-addr
 	// nor POST /json.
-	NewEnvoy func(EnvoyConfig) Envoy
+	NewEnvoy func(proxy.Config) Envoy
 
 	// ExitsOnFailure declares that the program exits when Node.Wait returns. If it is true, a node
 	// with a fatal error touches neither Raft nor its files until Close. If it is false, the failed

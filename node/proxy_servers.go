@@ -6,41 +6,21 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/policy/envoyconfig"
 	"github.com/rlserver/rlserver/proxy/access"
 	"github.com/rlserver/rlserver/proxy/httpapi"
 	"github.com/rlserver/rlserver/proxy/intake"
-	"github.com/rlserver/rlserver/proxy/token"
 	"github.com/rlserver/rlserver/resp/server"
 )
 
-// EnvoyConfig is envoy.Config, which documents the fields. This package does not import package
-// envoy, so that a program that embeds a node does not link gRPC.
-type EnvoyConfig struct {
-	Engine  *decide.Engine
-	Tokens  *token.Verifier
-	Domains func() *envoyconfig.Set
-	Access  access.Func
-	Ready   func() error
-	Log     *slog.Logger
-	OnReply func(route string, status int)
-
-	OnRefusal access.Observer
-	OnMistake access.MistakeObserver
-
-	CommandTimeout, WriteTimeout func() time.Duration
-	MaxConnectionAge             time.Duration
-}
-
-// Envoy is the part of *envoy.Server that a node uses.
+// Envoy is the part of *envoy.Server that a node uses. This package does not import package envoy, so that a
+// program that embeds a node does not link gRPC.
 type Envoy interface {
 	protocolServer
 	// JSON answers the body of POST /json.
@@ -106,11 +86,12 @@ func (n *Node) newProxyServers() error {
 		WriteTimeout:   func() time.Duration { return n.server.tuning.Load().WriteTimeout },
 	}
 	if n.opts.NewEnvoy != nil {
-		p.envoy = n.opts.NewEnvoy(EnvoyConfig{
-			Engine: c.Engine, Tokens: c.Tokens, Domains: n.domains.View, Access: n.guard(&p.grpc, n.cfg.GRPCTLS, "h2", ""),
-			Ready: c.Ready, Log: c.Log, OnReply: c.OnReply, CommandTimeout: c.CommandTimeout, WriteTimeout: c.WriteTimeout,
-			OnRefusal: n.refusalsOf(&p.grpc), OnMistake: c.OnMistake, MaxConnectionAge: n.cfg.GRPCMaxAge,
-		})
+		forEnvoy := c.Config
+		forEnvoy.Domains = n.domains.View
+		forEnvoy.Access = n.guard(&p.grpc, n.cfg.GRPCTLS, "h2", "")
+		forEnvoy.OnRefusal = n.refusalsOf(&p.grpc)
+		forEnvoy.MaxConnectionAge = n.cfg.GRPCMaxAge
+		p.envoy = n.opts.NewEnvoy(forEnvoy)
 		p.grpc.server, c.Envoy = p.envoy, p.envoy.JSON
 	}
 	c.Access = n.guard(&p.http, n.cfg.HTTPTLS, "http/1.1", httpRefusal)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rlserver/rlserver/node"
 	"github.com/rlserver/rlserver/node/config"
+	"github.com/rlserver/rlserver/proxy"
 	"github.com/rlserver/rlserver/proxy/envoy"
 )
 
@@ -20,7 +21,7 @@ func serve(ctx context.Context, cfg *config.Config, platform node.Platform, hang
 	n, err := node.Start(context.WithoutCancel(ctx), cfg, node.Options{
 		Logger: log, Version: version, Platform: platform, ExitsOnFailure: true,
 		Hooks:    node.Hooks{Memory: collectorHook(os.Getenv), EventLoops: reserveProcs},
-		NewEnvoy: func(c node.EnvoyConfig) node.Envoy { return envoy.New(envoy.Config(c)) },
+		NewEnvoy: func(c proxy.Config) node.Envoy { return envoy.New(c) },
 	})
 	if err != nil {
 		return err

@@ -26,6 +26,7 @@ import (
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/policy/envoyconfig"
+	"github.com/rlserver/rlserver/proxy"
 	"github.com/rlserver/rlserver/proxy/access"
 	"github.com/rlserver/rlserver/report/denylog"
 	"github.com/rlserver/rlserver/state"
@@ -114,7 +115,7 @@ func newTestNode(tb testing.TB, domains string) *testNode {
 	n := &testNode{replies: map[int]int{}}
 	n.apply(tb, domains)
 	n.policies.Store(&policy.View{})
-	n.Server = New(Config{
+	n.Server = New(proxy.Config{
 		Engine: decide.New(decide.Config{
 			Store: store, Ownership: ownership{n}, Policies: n, Bounds: limit.DefaultBounds(), MaxKey: 512,
 			Clock:      func() int64 { return time.Now().UnixNano() },

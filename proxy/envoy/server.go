@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"log/slog"
 	"net"
 	"sync"
 	"time"
@@ -12,13 +11,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/ops/buckets"
-	"github.com/rlserver/rlserver/policy/envoyconfig"
-	"github.com/rlserver/rlserver/proxy/access"
+	"github.com/rlserver/rlserver/proxy"
 	"github.com/rlserver/rlserver/proxy/forwardauth"
-	"github.com/rlserver/rlserver/proxy/token"
 )
 
 const (
@@ -36,36 +32,9 @@ const (
 	ageGrace = time.Hour
 )
 
-// Config holds the dependencies of a Server. All must be safe for concurrent use.
-type Config struct {
-	Engine  *decide.Engine
-	Tokens  *token.Verifier         // may be nil
-	Domains func() *envoyconfig.Set // returns the current domains
-	Access  access.Func
-	Ready   func() error // returns why the health service must report NOT_SERVING, or nil
-	Log     *slog.Logger
-
-	// OnReply counts a reply over gRPC. route is "envoy-grpc" or "ext-authz", and status is the HTTP
-	// status that the same outcome has in JSON or in forward-auth.
-	OnReply func(route string, status int)
-
-	// OnRefusal is told of each gRPC caller that lacks a password or a right. It may be nil.
-	OnRefusal access.Observer
-	// OnMistake is told of each call that is not decided because of the configuration. It may be nil.
-	OnMistake access.MistakeObserver
-
-	// CommandTimeout limits the time to receive a request, and WriteTimeout the time to send a
-	// reply. A client that exceeds either is disconnected. 0 means no limit.
-	CommandTimeout, WriteTimeout func() time.Duration
-
-	// MaxConnectionAge is the time after which a gRPC client is asked to connect again, give or take
-	// a tenth. 0 means never.
-	MaxConnectionAge time.Duration
-}
-
 // Server answers Envoy's calls. It is safe for concurrent use.
 type Server struct {
-	cfg     Config
+	cfg     proxy.Config
 	grpc    *grpc.Server
 	conns   connSet
 	answers answerCounts
@@ -87,7 +56,7 @@ type Server struct {
 }
 
 // New returns a Server. It starts goroutines, so call Shutdown even if you never call Serve.
-func New(cfg Config) *Server {
+func New(cfg proxy.Config) *Server {
 	cfg.CommandTimeout, cfg.WriteTimeout = zeroIsNever(cfg.CommandTimeout), zeroIsNever(cfg.WriteTimeout)
 	engine := cfg.Engine.Config()
 	s := &Server{
@@ -99,10 +68,7 @@ func New(cfg Config) *Server {
 	}
 	s.messages.New = func() any { return new(message) }
 	s.calls.New = func() any { return &call{replaced: map[string]bool{}, check: check{seen: map[string]bool{}}} }
-	s.authz = forwardauth.New(forwardauth.Config{
-		Route: authzRoute, Engine: cfg.Engine, Tokens: cfg.Tokens, Log: cfg.Log, Now: s.now,
-		OnRefusal: cfg.OnRefusal, OnMistake: cfg.OnMistake,
-	})
+	s.authz = forwardauth.New(authzRoute, cfg, s.now)
 	s.running, s.stopRunning = context.WithCancel(context.Background())
 	s.grpc = grpc.NewServer(
 		grpc.MaxHeaderListSize(maxHeaders),

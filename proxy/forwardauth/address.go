@@ -99,8 +99,8 @@ func (d *Decider) warnWithoutAddress(e Envelope) {
 	if rule == nil {
 		return
 	}
-	if d.addressWarning.Due(d.cfg.Now()) {
-		d.cfg.Log.Warn(d.cfg.Route+" got no visitor's address, so policies that need one do not apply",
+	if d.addressWarning.Due(d.now()) {
+		d.cfg.Log.Warn(d.route+" got no visitor's address, so policies that need one do not apply",
 			"policy", rule.Name, "addr", e.RemoteAddr(), "hint", "does the proxy listen on a Unix socket?")
 	}
 }

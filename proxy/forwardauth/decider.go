@@ -10,7 +10,6 @@ package forwardauth
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"net/http"
 	"slices"
 	"sync"
@@ -21,9 +20,9 @@ import (
 	"github.com/rlserver/rlserver/internal/request/httprate"
 	"github.com/rlserver/rlserver/internal/request/urlpath"
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/proxy"
 	"github.com/rlserver/rlserver/proxy/access"
 	"github.com/rlserver/rlserver/proxy/httpresult"
-	"github.com/rlserver/rlserver/proxy/token"
 )
 
 // DeniedBy is the response header that names the policy of a denial, for the proxy's access log. No other
@@ -42,29 +41,19 @@ type Envelope interface {
 	RemoteAddr() string
 }
 
-// Config holds the dependencies of a Decider. Only Tokens, OnRefusal and OnMistake may be nil.
-type Config struct {
-	Route  string // the envelope's name, for messages and OnMistake
-	Engine *decide.Engine
-	Tokens *token.Verifier
-	Log    *slog.Logger
-	Now    func() time.Time
-
-	OnRefusal access.Observer
-	OnMistake access.MistakeObserver
-}
-
 // Decider answers the questions in one kind of envelope. It is safe for concurrent use.
 type Decider struct {
-	cfg   Config
+	route string // the envelope's name, for messages and OnMistake
+	cfg   proxy.Config
+	now   func() time.Time
 	calls sync.Pool // of *call
 
 	addressWarning background.Reminder // of warnWithoutAddress
 }
 
 // New returns a Decider.
-func New(cfg Config) *Decider {
-	d := &Decider{cfg: cfg}
+func New(route string, cfg proxy.Config, now func() time.Time) *Decider {
+	d := &Decider{route: route, cfg: cfg, now: now}
 	d.calls.New = func() any { return &call{engine: cfg.Engine, maxKey: cfg.Engine.Config().MaxKey, tokens: cfg.Tokens} }
 	return d
 }
@@ -81,12 +70,12 @@ func (d *Decider) Answer(ctx context.Context, w http.ResponseWriter, e Envelope)
 	result, err := d.check(ctx, c, e)
 	if err != nil {
 		if errors.As(err, new(mistake)) {
-			d.cfg.OnMistake.Report(d.cfg.Route, err)
+			d.cfg.OnMistake.Report(d.route, err)
 		}
 		return 0, 0, err
 	}
 
-	decision, from := httpresult.Decision(&result, d.cfg.Now())
+	decision, from := httpresult.Decision(&result, d.now())
 	httprate.WriteFields(w.Header(), &decision, from)
 	switch {
 	case !decision.Allowed:
@@ -136,7 +125,7 @@ func (d *Decider) check(ctx context.Context, c *call, e Envelope) (decide.Result
 // A 401 would ask the visitor to log in, and a 403 would look like a denial.
 func (d *Decider) refuseProxy(e Envelope, err error) error {
 	d.cfg.OnRefusal.Report(e.RemoteAddr(), err)
-	d.cfg.Log.Error(d.cfg.Route+" refused a proxy", "addr", e.RemoteAddr(), "err", err)
+	d.cfg.Log.Error(d.route+" refused a proxy", "addr", e.RemoteAddr(), "err", err)
 	return httpresult.Errorf(http.StatusInternalServerError,
 		"Authorization: the proxy may not ask for this decision; rlserver's log has the reason")
 }
@@ -147,8 +136,8 @@ func (d *Decider) checkError(c *call, err error) error {
 	bad, isField := errors.AsType[*limit.ArgError](err)
 	if rule, ok := errors.AsType[*decide.RuleError](err); ok && isField && bad.Arg == "ID" {
 		err = invalidf("%s cannot use a concurrency limit, because it does not see a request end (policy %s)",
-			d.cfg.Route, quote(rule.Policy))
-		d.cfg.Log.Error(d.cfg.Route+" cannot use a policy", "err", err)
+			d.route, quote(rule.Policy))
+		d.cfg.Log.Error(d.route+" cannot use a policy", "err", err)
 		return mistake{err}
 	}
 	if isField && bad.Arg == "ATTR" {

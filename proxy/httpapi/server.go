@@ -16,10 +16,10 @@ import (
 
 	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/ops/buckets"
+	"github.com/rlserver/rlserver/proxy"
 	"github.com/rlserver/rlserver/proxy/access"
 	"github.com/rlserver/rlserver/proxy/forwardauth"
 	"github.com/rlserver/rlserver/proxy/httpresult"
-	"github.com/rlserver/rlserver/proxy/token"
 )
 
 // Size limits of a request, in bytes.
@@ -28,27 +28,13 @@ const (
 	maxHeaders = 64 << 10
 )
 
-// Config holds the dependencies of a Server. Only Tokens, Envoy, OnReply, OnRefusal and OnMistake may be nil.
+// Config holds the dependencies of a Server.
 type Config struct {
-	Engine *decide.Engine
-	Tokens *token.Verifier
-	Access access.Func
-	Ready  func() error // why the node is not ready, as /readyz reports it
-	Log    *slog.Logger
+	proxy.Config
 
 	// Envoy serves POST /json, after the Server has checked the method, the origin and the
 	// password. size is -1 if it is unknown. If Envoy is nil, the route does not exist.
 	Envoy func(ctx context.Context, user access.User, body io.Reader, size int64) (status int, reply []byte, err error)
-	// OnReply counts a reply. route is allow, check, refund, usage, forward-auth, envoy-json or other.
-	OnReply func(route string, status int)
-	// OnRefusal is told of each caller that lacks a password or a right.
-	OnRefusal access.Observer
-	// OnMistake is told of each request to forward-auth that fails because of the configuration.
-	OnMistake access.MistakeObserver
-
-	// CommandTimeout limits the time to receive a request, and WriteTimeout the time to send a
-	// reply. Both are called for each request, so their results may change. 0 means no limit.
-	CommandTimeout, WriteTimeout func() time.Duration
 }
 
 // Server is the HTTP listener for decisions.
@@ -89,10 +75,7 @@ func New(cfg Config) *Server {
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.draining, s.drain = context.WithCancel(s.ctx)
 	s.calls.New = func() any { return new(call) }
-	s.decider = forwardauth.New(forwardauth.Config{
-		Route: forwardAuthRoute, Engine: cfg.Engine, Tokens: cfg.Tokens, Log: cfg.Log, Now: now,
-		OnRefusal: cfg.OnRefusal, OnMistake: cfg.OnMistake,
-	})
+	s.decider = forwardauth.New(forwardAuthRoute, cfg.Config, now)
 	post, get := []string{http.MethodPost}, []string{http.MethodGet, http.MethodHead}
 	s.routes = map[string]route{
 		"/v1/allow":        {"allow", post, s.jsonRoute(access.Allow, decide.InAllow, s.allow)},

@@ -19,6 +19,7 @@ import (
 	"github.com/rlserver/rlserver/internal/testing/servertest/memnet"
 	"github.com/rlserver/rlserver/node"
 	"github.com/rlserver/rlserver/node/config"
+	"github.com/rlserver/rlserver/proxy"
 	"github.com/rlserver/rlserver/proxy/envoy"
 	"github.com/rlserver/rlserver/snapshot"
 )
@@ -69,7 +70,7 @@ func (l launch) simulate(t *testing.T) *Server {
 	}
 	sim.node, s.Err = node.Start(t.Context(), cfg, node.Options{
 		Logger: log, Version: "simulated", Platform: p,
-		NewEnvoy: func(c node.EnvoyConfig) node.Envoy { return envoy.New(envoy.Config(c)) },
+		NewEnvoy: func(c proxy.Config) node.Envoy { return envoy.New(c) },
 	})
 	go func() {
 		defer close(s.Exited)
