@@ -74,18 +74,6 @@ func (s *Server) forget(w http.ResponseWriter, r *http.Request) error {
 	return respond(w, q, s.ops.Forget(r.Context(), s.caller(r), q.ID))
 }
 
-// readObject decodes a JSON body into object. complete then reports whether it has all required fields.
-func (s *Server) readObject(w http.ResponseWriter, r *http.Request, object any, complete func() bool, example string) error {
-	text, err := s.readText(w, r, maxFormBody)
-	switch {
-	case !sendsJSON(r):
-		return problemf(http.StatusUnsupportedMediaType, "Content-Type must be application/json")
-	case err == nil && (!decodeObject(text, object) || !complete()):
-		return errors.New("the body must be like " + example)
-	}
-	return err
-}
-
 // historyView is the view History, or the changes of one name in another view.
 type historyView struct {
 	adminapi.History

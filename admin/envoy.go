@@ -35,6 +35,3 @@ func (s *Server) applyDomains(w http.ResponseWriter, r *http.Request) error {
 		"warnings": notNull(c.Warnings),
 	}, err)
 }
-
-// notNull returns a copy of list that JSON encodes as [] instead of null if it is empty.
-func notNull[T any](list []T) []T { return append([]T{}, list...) }

@@ -11,17 +11,6 @@ import (
 	"github.com/rlserver/rlserver/report/display"
 )
 
-// fullMemory is the fraction of --max-memory from which a node gets a note, as in the alert
-// RlserverMemoryFillsUp.
-const fullMemory = 0.9
-
-// Abandoned requests are reported from this number in a minute, if they are also this fraction of the decisions, as
-// in the alert RlserverCallersGiveUp.
-const (
-	manyAbandoned     = 10
-	abandonedFraction = 0.01
-)
-
 // Fallbacks need attention from this number in a second, if they are also this fraction of the decisions.
 const (
 	manyFallbacks    = 1
@@ -135,78 +124,3 @@ func (f *findings) judgeMembers(status *adminapi.Status, report *activity.Report
 		}
 	}
 }
-
-func (f *findings) judgeNode(h *activity.Health, status *adminapi.Status) {
-	name := display.Readable(h.Node)
-	state := func(topic, why, problem, action string) {
-		if why != "" {
-			f.add(topic, name, problem+": "+display.Readable(why), action)
-		}
-	}
-	recent := func(topic string, n uint64, problem, action string) {
-		if n > 0 {
-			f.add(topic, name, problem+inLastMinute(n), action)
-		}
-	}
-	explained := func(v activity.Verdict) bool { return v.Node == h.Node && v.Do.Has(activity.Unready) }
-	if !slices.ContainsFunc(h.Verdicts, explained) {
-		f.judgeReadiness(name, h.NotReady, status)
-	}
-	state(adminapi.TopicServer, h.Stuck, "may hang", "Save its /debug/pprof/goroutine?debug=2, and restart it.")
-	if h.NoLeader && status.Leader != "" && h.NotReady == "" {
-		f.add(adminapi.TopicLeader, name, "knows no leader", "Check its network to the other members.")
-	}
-	state(adminapi.TopicDisk, h.Disk, "cannot save its buckets",
-		"Free space or repair the disk. Until then, a crash loses its latest counts.")
-	recent(adminapi.TopicDisk, h.Recent.Damaged, "found damaged parts in its files", "Check the disk. Its log names the files.")
-
-	recent(adminapi.TopicMemory, h.Recent.EvictedCustomers, "evicted the counts of clients with a record",
-		"Raise --max-memory, because their quotas alone do not fit. Then load the latest backup with rlserver restore.")
-	const moreMemory = "Raise --max-memory, or find the source of the keys."
-	recent(adminapi.TopicMemory, h.Recent.NoRoom, "failed decisions because its memory is full", moreMemory)
-	recent(adminapi.TopicMemory, h.Recent.Evicted, "evicted keys that were in use", moreMemory)
-	if fraction := display.Fraction(h.Memory, h.MemoryLimit); fraction >= fullMemory && h.Recent.NoRoom+h.Recent.Evicted == 0 {
-		f.note(adminapi.TopicMemory, name, "uses "+display.Percent(fraction)+" % of its memory for keys", moreMemory)
-	}
-	recent(adminapi.TopicServer, h.Recent.Panics, "failed commands because of a bug", "Report the stack traces in its log.")
-	recent(adminapi.TopicServer, h.Recent.Refused, "refused connections at --max-clients",
-		"Look for leaks with CLIENT LIST, or raise --max-clients.")
-	recent(adminapi.TopicServer, h.Recent.NoAccepts, "could not accept connections",
-		"Read its log, and raise the limit of file descriptors.")
-	f.judgeAbandoned(name, &h.Recent)
-	f.judgeTokens(name, h)
-	f.judgeRefusals(h)
-}
-
-// judgeReadiness reports why a node is not ready. That is a note if it has no slots, as a gateway that stops. But the
-// node that was asked cannot vouch for the cluster before it is ready.
-func (f *findings) judgeReadiness(name, why string, status *adminapi.Status) {
-	if why == "" {
-		return
-	}
-	add := f.note
-	ownsSlots := slices.ContainsFunc(status.Nodes, func(n adminapi.Node) bool { return n.Name == name && n.Slots > 0 })
-	if ownsSlots || name == status.Node {
-		add = f.add
-	}
-	add(adminapi.TopicMembers, name, "is not ready: "+display.Readable(why), "If this lasts, read its log.")
-}
-
-// judgeAbandoned reports callers that left before the answer. That is a note if their visitors may have left.
-func (f *findings) judgeAbandoned(name string, recent *activity.Counters) {
-	many := func(n uint64) bool {
-		return n >= manyAbandoned && float64(n) >= abandonedFraction*float64(recent.Allowed+recent.Denied)
-	}
-	switch {
-	case many(recent.TimedOut):
-		f.add(adminapi.TopicServer, name,
-			"had callers that timed out before the answer, so requests may pass unchecked"+inLastMinute(recent.TimedOut),
-			"Look for a flood with rlserver top. Give the node and the proxy more CPU, or raise the proxy's timeout as in the examples.")
-	case many(recent.Abandoned):
-		f.note(adminapi.TopicServer, name, "had callers that gave up before the answer"+inLastMinute(recent.Abandoned),
-			"That is harmless if their visitors have left, as after a flood. "+
-				"If the proxy's log shows timeouts or unchecked requests, raise its timeout as in the examples.")
-	}
-}
-
-func inLastMinute(n uint64) string { return " (" + display.Count(n) + " in the last minute)" }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rlserver/rlserver/ops/adminapi"
 	"github.com/rlserver/rlserver/report/activity"
@@ -47,6 +48,48 @@ func (f *findings) judgeSettings(all []activity.Health) {
 		if len(groups) > 1 {
 			f.note(adminapi.TopicMembers, "", display.Readable("The nodes differ in --"+flag+": "+strings.Join(groups, "; ")),
 				"Unless you intend that, restart them with the same value. Until then, results depend on which node decides or leads.")
+		}
+	}
+}
+
+// judgeSeparate reports nodes that are configured for one cluster, but have the directories of several. It adds
+// only one finding, because all members usually meet the same nodes.
+func (f *findings) judgeSeparate(all []activity.Health) {
+	for i := range all {
+		if h := &all[i]; len(h.Separate) > 0 {
+			others := display.Readable(display.List(h.Separate, display.NamesShown))
+			f.add(adminapi.TopicMembers, display.Readable(h.Node), "and "+others+" are in separate clusters, so each allows the whole limit",
+				"A node that has run alone keeps its own cluster, whatever --peers or --join says. Choose one cluster to keep. "+
+					"Back up and stop the nodes of all others, start them with empty directories, and restore the backups. "+
+					"A gateway only needs a restart. If the clusters should be separate, correct --peers or --join.")
+			return
+		}
+	}
+}
+
+// renewalTime is how long before its end a certificate is a note, as in the alert RlserverCertificateEnds.
+const renewalTime = 30 * 24 * time.Hour
+
+// judgeCertificates adds one finding for each flag and date, because certificates are usually issued together.
+func (f *findings) judgeCertificates(all []activity.Health, now time.Time) {
+	var order []activity.Certificate
+	nodes := map[activity.Certificate][]string{}
+	for i := range all {
+		for _, c := range all[i].Certificates {
+			if nodes[c] == nil {
+				order = append(order, c)
+			}
+			nodes[c] = append(nodes[c], all[i].Node)
+		}
+	}
+	const renew = "Replace its files with a new certificate, which needs no restart. If you have done that, read the log."
+	for _, c := range order {
+		subject := display.Readable("The certificate in " + c.Flag + " of " + display.List(nodes[c], display.NamesShown))
+		switch end := time.Unix(c.End, 0); {
+		case now.After(end):
+			f.add(adminapi.TopicServer, "", subject+" expired on "+display.Time(end.UnixNano())+", so new connections fail", renew)
+		case end.Sub(now) < renewalTime:
+			f.note(adminapi.TopicServer, "", subject+" expires on "+display.Time(end.UnixNano()), renew)
 		}
 	}
 }

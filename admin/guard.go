@@ -73,13 +73,6 @@ func setSecurityHeaders(h http.Header) {
 	h.Set("Cache-Control", "no-store")
 }
 
-// writeText sends a response with one line of plain text.
-func writeText(w http.ResponseWriter, status int, text string) {
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.WriteHeader(status)
-	_, _ = fmt.Fprintln(w, text) // fails only if the client has disconnected
-}
-
 // hostAllowed reports whether the Host header is a loopback name, the connection's local address or
 // one of Config.Hosts. It ignores the port, because tunnels change it and an attacker who controls
 // a DNS name can choose the port too.

@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 
 	"github.com/rlserver/rlserver/ops"
@@ -24,11 +23,4 @@ func (s *Server) changeNode(verb string, change ops.NodeChange) apiHandler {
 		})
 		return respond(w, q, err)
 	}
-}
-
-func refuseQuery(r *http.Request) error {
-	if r.URL.RawQuery != "" {
-		return errors.New("this route takes no parameters, and has no dry run")
-	}
-	return nil
 }

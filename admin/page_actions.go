@@ -1,19 +1,19 @@
 package admin
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
-	"mime"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/ops"
 	"github.com/rlserver/rlserver/ops/adminapi"
+	"github.com/rlserver/rlserver/policy/recordjson"
 )
 
 // clientPath is the prefix of the routes to which only the page's forms post.
@@ -55,12 +55,6 @@ func takesOnlyForms(path string) bool {
 // postsForm is like postsAction, but false for JSON.
 func (s *Server) postsForm(r *http.Request) bool {
 	return s.postsAction(r) && (!sendsJSON(r) || takesOnlyForms(r.URL.Path))
-}
-
-// sendsJSON reports whether r has the content type of JSON, which a page of another site cannot send.
-func sendsJSON(r *http.Request) bool {
-	mediaType, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
-	return mediaType == "application/json"
 }
 
 func (s *Server) explain(w http.ResponseWriter, r *http.Request) error {
@@ -151,14 +145,6 @@ func (s *Server) readAction(w http.ResponseWriter, r *http.Request) (*adminapi.B
 	return &body, readBlockOptions(r, &body)
 }
 
-// decodeObject reports whether text is one JSON object, with only the fields of the struct that it fills.
-func decodeObject(text []byte, fields any) bool {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
-	isObject := bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) // Decode also accepts null
-	return isObject && decoder.Decode(fields) == nil && !decoder.More()
-}
-
 // checkResetQuery refuses a parameter that would be ignored, because the reset would then reach further.
 func checkResetQuery(raw string) error {
 	query, err := url.ParseQuery(raw)
@@ -188,4 +174,33 @@ func readBlockOptions(r *http.Request, body *adminapi.BlockRequest) error {
 	body.AllowWide, err2 = boolParameter(r, adminapi.AllowWideParameter)
 	body.DryRun, err3 = boolParameter(r, adminapi.DryRunParameter)
 	return cmp.Or(err1, err2, err3)
+}
+
+var errBlockField = errors.New("a field is unknown, or has the wrong type")
+
+// decodeBlock is decodeObject for the body of a block. It yields to decisions while it reads a long list.
+func decodeBlock(text []byte, body *adminapi.BlockRequest) bool {
+	r := recordjson.NewReader(text)
+	var slice yield.Slice
+	readAddress := func() error {
+		slice.Check()
+		address, err := r.Word()
+		if len(body.Addresses) <= adminapi.MaxBlockList { // one more is enough for the refusal
+			body.Addresses = append(body.Addresses, address)
+		}
+		return err
+	}
+	err := r.Object(func(field string) (err error) {
+		switch field, kind := strings.ToLower(field), r.PeekKind(); {
+		case field == "for" && (kind == '"' || kind == 'n'):
+			body.For, err = r.Text()
+			return err
+		case field == "addresses" && kind == 'n':
+			return r.Skip()
+		case field == "addresses":
+			return r.List(readAddress)
+		}
+		return errBlockField
+	})
+	return err == nil && r.End() == nil
 }

@@ -1,11 +1,9 @@
 package admin
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strconv"
 
 	"github.com/rlserver/rlserver/internal/base/input"
@@ -19,13 +17,6 @@ const (
 	grantFormPath = clientPath + "grant"
 	planFormPath  = clientPath + "plan"
 )
-
-// readForm returns the fields of a posted form.
-func (s *Server) readForm(w http.ResponseWriter, r *http.Request) (url.Values, error) {
-	text, err := s.readBody(w, r, 4*policy.MaxValue) // percent-encoding triples a byte
-	form, badForm := url.ParseQuery(string(text))
-	return form, cmp.Or(err, badForm, refuseDryRun(r))
-}
 
 // grantByForm stores a grant, unless that has changed since the form was shown. Changed in its result is the units
 // of the grant that it has replaced.

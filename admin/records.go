@@ -2,14 +2,17 @@ package admin
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/base/yamldoc"
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/ops"
+	"github.com/rlserver/rlserver/ops/adminapi"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/policy/recordjson"
 )
@@ -22,13 +25,6 @@ const (
 	maxRecordsBody   = 4 << 20 // bytes in a request body
 	maxListedRecords = 10_000  // records in one response
 )
-
-func refuseDryRun(r *http.Request) error {
-	if r.URL.Query().Has("dry_run") {
-		return problemf(http.StatusBadRequest, "only PATCH %s takes dry_run", recordsPath)
-	}
-	return nil
-}
 
 // listRecords responds with one page of the records that the user sees, as listPolicies does:
 // {"clients": [...], "next": "..."}. With ?latest=true it includes every change made through any node.
@@ -141,23 +137,102 @@ func (s *Server) readChange(w http.ResponseWriter, r *http.Request) (c policy.Re
 	return c, err
 }
 
-// refuseConditions is for requests that have no version to compare.
-func refuseConditions(r *http.Request) error {
-	if r.Header.Get("If-Match") != "" || r.Header.Get("If-None-Match") != "" {
-		return errors.New("this request takes neither If-Match nor If-None-Match")
+// changeRecords makes a list of changes, and responds with {"refused": []}. With ?dry_run=true it changes
+// nothing, and lists the changes that the user may not make.
+func (s *Server) changeRecords(w http.ResponseWriter, r *http.Request) error {
+	dryRun, badQuery := boolParameter(r, "dry_run")
+	changes, err := s.readChanges(w, r)
+	if err = cmp.Or(badQuery, refuseConditions(r), err); err != nil {
+		if dryRun {
+			return err
+		}
+		return s.ops.Refuse(s.caller(r), ops.ChangeClients, "", err)
 	}
-	return nil
-}
-
-// readJSON passes the body of r to read, which must read one value.
-func (s *Server) readJSON(w http.ResponseWriter, r *http.Request, read func(recordjson.Reader) error) error {
-	text, err := s.readText(w, r, maxRecordsBody)
+	result, err := s.ops.ChangeRecords(r.Context(), s.caller(r), changes, dryRun)
 	if err != nil {
 		return err
 	}
-	body := recordjson.NewReader(text)
-	if err := read(body); err != nil {
+	list, _ := json.Marshal(notNull(result.Refused)) // encoding strings and ints cannot fail
+	text := withList(fmt.Appendf(nil, `{"refused": %s}`, list), "unchanged", result.Unchanged)
+	writeJSON(w, http.StatusOK, withList(text, "warnings", result.Warnings))
+	return nil
+}
+
+func (s *Server) readChanges(w http.ResponseWriter, r *http.Request) (all []policy.RecordChange, err error) {
+	const shortChange = 32 // bytes
+	all = make([]policy.RecordChange, 0, min(r.ContentLength/shortChange, policy.MaxRecordChanges))
+	err = s.readJSON(w, r, func(body recordjson.Reader) error {
+		var slice yield.Slice
+		return body.List(func() error {
+			slice.Check()
+			if len(all) == policy.MaxRecordChanges {
+				return fmt.Errorf("a request may have at most %d changes", policy.MaxRecordChanges)
+			}
+			c, err := body.Change()
+			if err == nil {
+				err = c.Check()
+			}
+			if err != nil {
+				return fmt.Errorf("change %d: %w", len(all)+1, err)
+			}
+			all = append(all, c)
+			return nil
+		})
+	})
+	return all, err
+}
+
+const grantPath = "/v1/grant"
+
+// readGrant reads the grant in the body of a POST, or in the path and the body of a PUT.
+func (s *Server) readGrant(w http.ResponseWriter, r *http.Request) (adminapi.Grant, error) {
+	g := adminapi.Grant{Client: r.PathValue("name"), Policy: r.PathValue("policy")}
+	example, texts := `{"units": 5000}`, map[string]*string{}
+	if r.Method == http.MethodPost {
+		if !sendsJSON(r) {
+			return g, problemf(http.StatusUnsupportedMediaType, "Content-Type must be application/json")
+		}
+		example = `{"client": "acme", "policy": "monthly", "units": 5000}`
+		texts = map[string]*string{"client": &g.Client, "policy": &g.Policy}
+	}
+	errWant := fmt.Errorf("the body must be like %s, with a whole number", example)
+	var units string
+	err := s.readJSON(w, r, func(body recordjson.Reader) error {
+		return body.Object(func(field string) error {
+			text, err := body.Word()
+			switch {
+			case err == nil && field == "units":
+				units = text
+			case err == nil && texts[field] != nil:
+				*texts[field] = text
+			default:
+				return errWant
+			}
+			return nil
+		})
+	})
+	if err != nil {
+		return g, err
+	}
+	if g.Units, err = input.Int(units); err != nil {
+		return g, errWant
+	}
+	return g, errors.Join(refuseDryRun(r), refuseConditions(r))
+}
+
+// grant stores a grant, and responds with an adminapi.Granted.
+func (s *Server) grant(w http.ResponseWriter, r *http.Request) error {
+	g, err := s.readGrant(w, r)
+	if err != nil {
+		return s.ops.Refuse(s.caller(r), ops.Grant, g.Client, err)
+	}
+	result, err := ops.Wait(r.Context(), func(done func(ops.Granted, error)) {
+		s.ops.Grant(s.caller(r), s.ops.StoredName(r.Context(), s.caller(r), g.Client), g.Policy, g.Units, done)
+	})
+	if err != nil {
 		return err
 	}
-	return body.End()
+	text := fmt.Appendf(nil, `{"previous": %d, "end_ms": %d}`, result.Previous, result.End/1e6)
+	writeJSON(w, http.StatusOK, withList(text, "warnings", result.Warnings))
+	return nil
 }

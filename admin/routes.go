@@ -1,6 +1,7 @@
 package admin
 
 import (
+	_ "embed" // for openapi.yaml
 	"log/slog"
 	"net/http"
 	"strings"
@@ -144,4 +145,12 @@ func (s *Server) read() reading {
 		r.lastBackup = s.ops.LastBackup()
 	}
 	return r
+}
+
+//go:embed openapi.yaml
+var openAPI []byte
+
+func serveOpenAPI(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "application/yaml")
+	_, _ = w.Write(openAPI) // fails only if the client has disconnected
 }

@@ -1,6 +1,6 @@
 package commands
 
-// This file implements the RL.NODE.* commands.
+// This file implements the RL.NODE.* commands and RL.CLUSTER.STATUS.
 
 func nodeListCommand() Command {
 	return Command{
@@ -72,6 +72,22 @@ func nodeChangeCommand(verb string, change NodeChange, summary string, help ...s
 			}
 			apply := func(name string, done func(error)) { c.d.cfg.Cluster.Change(change, name, done) }
 			c.awaitOK("RL.NODE.LIST", func(done func(error)) { c.ops().ChangeNode(c.caller(), verb, name, apply, done) })
+			return nil
+		},
+	}
+}
+
+func clusterStatusCommand() Command {
+	return Command{
+		Name: "rl.cluster.status", Aliases: []string{"rl.clusterstatus"}, Group: GroupNodes, Since: "0.1.0",
+		Summary:    "Shows the state of the cluster as this node sees it.",
+		Complexity: "O(n) in the members",
+		Flags:      flagReadOnly | flagLoading, Keys: noKeys(), Category: sharedCategory("rl.cluster.status"),
+		Reply: "a map of field names to strings",
+		Run: func(c *Call) error {
+			fields := c.d.cfg.Cluster.Status()
+			c.W.Map(len(fields))
+			c.writeFields(fields)
 			return nil
 		},
 	}

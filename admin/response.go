@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 
+	"github.com/rlserver/rlserver/internal/base/yamldoc"
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/ops"
 )
@@ -100,3 +102,74 @@ func respond(w http.ResponseWriter, result any, err error) error {
 	}
 	return err
 }
+
+// listing is one page of a list that is sorted by name: {"field": [...], "next": "..."}.
+type listing struct {
+	text     []byte
+	n, count int64  // items so far, and at most
+	next     string // the first name of the next page
+}
+
+// newListing begins a page. The query parameter count is its size, which may be up to most.
+func newListing(r *http.Request, field string, most int64) (*listing, error) {
+	count, err := countParameter(r, defaultListed, most)
+	return &listing{text: []byte(`{"` + field + `": [`), count: count}, err
+}
+
+// add adds an item, or reports false if the page is full.
+func (l *listing) add(name string, appendJSON func([]byte) []byte) bool {
+	if l.n == l.count || len(l.text) > maxListedSize {
+		l.next = name
+		return false
+	}
+	if l.n > 0 {
+		l.text = append(l.text, ',')
+	}
+	l.text = appendJSON(append(l.text, '\n'))
+	l.n++
+	return true
+}
+
+func (l *listing) write(w http.ResponseWriter) {
+	text := append(l.text, "\n]"...)
+	if l.next != "" {
+		text = yamldoc.AppendJSONString(append(text, `, "next": `...), l.next)
+	}
+	writeJSON(w, http.StatusOK, append(text, '}'))
+}
+
+// writeText sends a response with one line of plain text.
+func writeText(w http.ResponseWriter, status int, text string) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = fmt.Fprintln(w, text) // fails only if the client has disconnected
+}
+
+func createdIf(created bool) int {
+	if created {
+		return http.StatusCreated
+	}
+	return http.StatusOK
+}
+
+func setETag(w http.ResponseWriter, version uint64) {
+	w.Header().Set("ETag", fmt.Sprintf("%q", strconv.FormatUint(version, 10)))
+}
+
+// withList adds a field with a list of strings to a JSON object, unless the list is empty.
+func withList(object []byte, field string, list []string) []byte {
+	if len(list) == 0 {
+		return object
+	}
+	text := fmt.Appendf(object[:len(object)-1], `, %q: [`, field)
+	for i, item := range list {
+		if i > 0 {
+			text = append(text, ", "...)
+		}
+		text = yamldoc.AppendJSONString(text, item)
+	}
+	return append(text, "]}"...)
+}
+
+// notNull returns a copy of list that JSON encodes as [] instead of null if it is empty.
+func notNull[T any](list []T) []T { return append([]T{}, list...) }
