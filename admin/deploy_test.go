@@ -118,7 +118,7 @@ func TestDeployedMetricsExist(t *testing.T) {
 			}
 		}
 	}
-	for _, m := range metrics() {
+	for _, m := range metrics(&reading{}) {
 		if !named[m.name] && !named[m.name+"_bucket"] {
 			t.Errorf("%s is on no panel and in no alert", m.name)
 		}
@@ -182,7 +182,7 @@ func TestMetricsHaveAlerts(t *testing.T) {
 		"rlserver_disk_saves_total":              "normal activity",
 		"rlserver_http_refused_total":            "wrong passwords have their own alert; other refusals are harmless",
 	}
-	for _, m := range metrics() {
+	for _, m := range metrics(&reading{}) {
 		switch why := exempt[m.name]; {
 		case why == "" && !watched[m.name]:
 			t.Errorf("%s is in no alert", m.name)

@@ -7,20 +7,6 @@ import (
 	"time"
 )
 
-// metricSections returns the text that comes before a metric on the page, by the metric's name.
-func metricSections() map[string]string {
-	return map[string]string{
-		"rlserver_build_info":         "## Decisions",
-		"rlserver_commands_total":     "## Commands and replies",
-		"rlserver_connections":        "## Connections",
-		"rlserver_keys":               "## Buckets and memory",
-		"rlserver_policies":           "## Policies",
-		"rlserver_cluster_members":    "## Cluster",
-		"rlserver_disk_loading":       "## Disk",
-		"rlserver_http_refused_total": "## Other metrics",
-	}
-}
-
 // MetricsPage writes the Markdown reference of all metrics, docs/reference/metrics.md, to w.
 func MetricsPage(w io.Writer) error {
 	var page strings.Builder
@@ -33,12 +19,13 @@ explains which to watch. Labels never contain keys, addresses or clients' names.
 
 ` + "A name that ends in `_total` is a counter, and one that ends in `_duration_seconds` is a histogram. The others are gauges.\n" +
 		"Labels are listed in braces.\n")
-	sections := metricSections()
-	for _, m := range metrics() {
-		if text, ok := sections[m.name]; ok {
-			fmt.Fprintf(&page, "\n%s\n\n", text)
+	for _, section := range metricSections() {
+		fmt.Fprintf(&page, "\n## %s\n\n", section.title)
+		var table metricTable
+		section.define(&table, &reading{})
+		for _, m := range table {
+			page.WriteString(m.listItem())
 		}
-		page.WriteString(m.listItem())
 	}
 	bounds := latencyBounds()
 	fmt.Fprintf(&page, "\nThe `_duration_seconds` histograms cover %s to %s.\n",
@@ -53,10 +40,8 @@ func (m *metric) listItem() string {
 	if len(m.labels) == 0 {
 		return fmt.Sprintf("- `%s`: %s\n", m.name, m.help)
 	}
-	var names []string
 	text := m.help
 	for _, l := range m.labels {
-		names = append(names, l.name)
 		switch {
 		case l.values == selfEvident:
 		case strings.Contains(l.values, "\n"):
@@ -65,7 +50,7 @@ func (m *metric) listItem() string {
 			text += fmt.Sprintf(" The label `%s` is %s.", l.name, l.values)
 		}
 	}
-	return fmt.Sprintf("- `%s{%s}`: %s\n", m.name, strings.Join(names, ","), text)
+	return fmt.Sprintf("- `%s{%s}`: %s\n", m.name, strings.Join(m.labelNames(), ","), text)
 }
 
 // formatBound formats the upper bound of a histogram bucket, such as "250 µs" or "1 s".

@@ -12,33 +12,7 @@ import (
 	"github.com/rlserver/rlserver/policy"
 )
 
-// kind is a Prometheus metric type.
-type kind string
-
-const (
-	counter   kind = "counter"
-	gauge     kind = "gauge"
-	histogram kind = "histogram"
-)
-
-// label names a metric label and describes its bounded set of values, in words that follow "NAME is". A label must
-// never contain a rate limit key. In a metric's last label, further lines of values become a list on the page.
-type label struct{ name, values string }
-
-// selfEvident stands for the values of a label whose name says what they are. The page does not explain such a label.
-const selfEvident = "self-evident"
-
-// metric defines one metric for both /metrics and docs/reference/metrics.md.
-type metric struct {
-	name   string
-	kind   kind
-	help   string
-	labels []label
-	// read calls yield with the value and the label values of each series.
-	read func(r *reading, yield func(value float64, labels ...string))
-	// times returns a histogram metric's observed durations. A histogram sets it instead of read.
-	times func(r *reading) *Histogram
-}
+// This file defines every metric, for both /metrics and docs/reference/metrics.md.
 
 // reading holds all values that one Prometheus scrape needs.
 type reading struct {
@@ -53,46 +27,478 @@ type reading struct {
 	lastBackup   uint64 // Unix seconds
 }
 
-// scalar returns the read function for a metric without labels.
-func scalar[N int64 | uint64](field func(*reading) N) func(*reading, func(float64, ...string)) {
-	return func(r *reading, yield func(float64, ...string)) { yield(float64(field(r))) }
+// metricSection is a part of the page, and the function that defines its metrics.
+type metricSection struct {
+	title  string
+	define func(*metricTable, *reading)
 }
 
-// boolean returns the read function for a metric that is 1 for true and 0 for false.
-func boolean(field func(*reading) bool) func(*reading, func(float64, ...string)) {
-	return func(r *reading, yield func(float64, ...string)) {
-		yield(float64(oneIf(field(r))))
+func metricSections() []metricSection {
+	return []metricSection{
+		{"Decisions", decisionMetrics},
+		{"Commands and replies", commandMetrics},
+		{"Connections", connectionMetrics},
+		{"Buckets and memory", bucketMetrics},
+		{"Policies", policyMetrics},
+		{"Cluster", clusterMetrics},
+		{"Disk", diskMetrics},
+		{"Other metrics", otherMetrics},
 	}
 }
 
-// byName returns the read function for a metric with one series per Count, labeled with its name.
-func byName(family func(*reading) []Count) func(*reading, func(float64, ...string)) {
-	return func(r *reading, yield func(float64, ...string)) {
-		for _, c := range family(r) {
-			yield(float64(c.N), c.Name)
+// metrics returns all rlserver_* metrics with the values in r. Only their series depend on r.
+func metrics(r *reading) (t metricTable) {
+	for _, section := range metricSections() {
+		section.define(&t, r)
+	}
+	return t
+}
+
+func decisionMetrics(t *metricTable, r *reading) {
+	m := t.family("rlserver_build_info",
+		"Always 1. The labels name the releases of rlserver and Go.",
+		label{"version", selfEvident}, label{"go_version", selfEvident})
+	m.add(1, r.Version, runtime.Version())
+
+	t.single("rlserver_ready", oneIf(r.ready),
+		"1 if the health check /readyz succeeds.")
+
+	m = t.family("rlserver_decisions_total",
+		"Requests allowed or denied, on all ports. Checks that only read a bucket (option PEEK) are "+
+			"left out.",
+		label{"algorithm", "the limit's algorithm. Blocks and exemptions have no algorithm, and are counted " +
+			"under `token-bucket`"},
+		label{"outcome", "`allowed` or `denied`"})
+	for _, a := range limit.AllAlgorithms() {
+		m.add(r.Decisions[a].Allowed, a.String(), "allowed")
+		m.add(r.Decisions[a].Denied, a.String(), "denied")
+	}
+
+	t.histogram("rlserver_decision_duration_seconds", &r.Latency,
+		"Time from reading a request until its reply is ready. If a caller pipelines several requests, "+
+			"each is recorded with the time of the whole batch.")
+	t.single("rlserver_decisions_replaced_total", r.Replaced,
+		"Requests that got a fallback or an error, although the bucket's owner may have charged them. "+
+			"This happens if the owner changes, or does not reply in time.")
+	t.single("rlserver_remembered_denials_total", r.Remembered,
+		"Requests that this node denied without asking the bucket's owner, because it remembered a "+
+			"recent denial for that bucket.")
+
+	m = t.family("rlserver_fallbacks_total",
+		"Requests that got the fallback because the bucket's owner did not answer.",
+		label{"answer", "`open` (allow), `closed` (deny), `local` (allow a part of the limit) or `error`"})
+	m.addCounts(r.Fallbacks)
+
+	m = t.family("rlserver_fallback_units_total",
+		"Units that the fallback allowed while a bucket's owner did not answer. The node asks the "+
+			"owner to charge them later.",
+		label{"outcome", "one of:" +
+			"\n`charged`: the owner charged them." +
+			"\n`dropped`: they were never charged, because memory was full or this node stopped." +
+			"\n`reserved`: they belong to a reservation, and are charged when the caller settles it." +
+			"\n`unknown`: the owner did not confirm." +
+			"\n`waived`: they are no longer owed, because the bucket has refilled or was reset, or because they are retries with ONCE."})
+	m.addCounts(r.FallbackUnits)
+
+	m = t.family("rlserver_give_back_units_total",
+		"Units that this node tried to refund for denied requests. A refund is due if one policy has charged a "+
+			"request, and another policy then denies it.",
+		label{"outcome", "one of:" +
+			"\n`returned`: the refund succeeded." +
+			"\n`expired`: the node skipped the refund, because the bucket was about to refill." +
+			"\n`lost`: the refund failed." +
+			"\n`unknown`: the bucket's owner did not reply."})
+	m.addCounts(r.GiveBackUnits)
+
+	t.single("rlserver_lost_give_backs_total", r.LostGiveBacks,
+		"Refunds for denied requests that the bucket's owner did not confirm. These requests may still "+
+			"be in the client's count.")
+
+	// Units that are neither used nor returned are in stock, or stay charged.
+	m = t.family("rlserver_stock_units_total",
+		"Prefetched units. For a policy with PREFETCH, a node fetches a batch of units from the "+
+			"bucket's owner, and spends them without asking again.",
+		label{"event", "`prefetched` (taken), `used` or `returned` (given back)"})
+	m.addCounts(r.StockUnits)
+
+	t.single("rlserver_keys_too_long_total", r.KeysTooLong,
+		"Requests that got an error because a key or client name exceeded --max-key.")
+	t.single("rlserver_logs_too_large_total", r.LogsTooLarge,
+		"Requests that got an error because their limit exceeded --max-log, the maximum for the "+
+			"algorithm sliding-log.")
+}
+
+func commandMetrics(t *metricTable, r *reading) {
+	command := label{"command", selfEvident} // a subcommand is written as in client|list
+	m := t.family("rlserver_commands_total",
+		"Commands that this node has run.",
+		command)
+	for _, c := range r.Commands {
+		m.add(c.Calls, c.Name)
+	}
+
+	m = t.family("rlserver_commands_rejected_total",
+		"Commands refused for a wrong number of arguments or a missing permission.",
+		command)
+	for _, c := range r.Commands {
+		m.add(c.Rejected, c.Name)
+	}
+
+	m = t.family("rlserver_commands_failed_total",
+		"Commands that ran and returned an error.",
+		command)
+	for _, c := range r.Commands {
+		m.add(c.Failed, c.Name)
+	}
+
+	m = t.family("rlserver_errors_total",
+		"Error replies on the Redis port.",
+		label{"code", "the error's first word, such as `ERR`"})
+	m.addCounts(r.Errors)
+
+	m = t.family("rlserver_replies_total",
+		"Replies on the HTTP and gRPC ports.",
+		label{"route", "`allow`, `check`, `refund` or `usage` for the JSON API. For Envoy, it is " +
+			"`envoy-json`, `envoy-grpc` or `ext-authz`. Checks from other proxies have the route " +
+			"`forward-auth`, and all remaining requests have `other`"},
+		label{"status", "the HTTP status, or its equivalent for gRPC. A denial has status 200 in the JSON " +
+			"API, and 429 or 403 in forward-auth"})
+	for _, c := range r.Proxies.Replies {
+		m.add(c.N, c.Route, strconv.Itoa(c.Status))
+	}
+
+	m = t.family("rlserver_abandoned_requests_total",
+		"Checks whose caller stopped waiting for the reply. A proxy then usually passes the "+
+			"visitor's request.",
+		label{"door", "`http-addr` for the HTTP port, or `grpc-addr` for the gRPC port"})
+	m.addCounts(r.Proxies.Abandoned)
+
+	m = t.family("rlserver_envoy_answers_total",
+		"Decisions for Envoy's rate limit filter. Each descriptor counts once. If your policies also "+
+			"decide the request, it counts once more.",
+		label{"domain", "the domain's name, or empty for an unknown domain"},
+		// The rules in use are sorted by domain and name, and the first ones appear.
+		label{"rule", fmt.Sprintf("the name of the limit that matched in the domain's file. A limit without a "+
+			"name is shown by its descriptors, such as `plan=free,user`. For a decision of your "+
+			"policies, the label is `(policies)`. At most %d rules appear", maxLabelled)},
+		label{"answer", "one of:" +
+			"\n`allowed`, `denied`: the rule's decision." +
+			"\n`shadow_allowed`, `shadow_denied`: what a rule with `shadow_mode` would have decided." +
+			"\n`replaced`: another matching rule lists this one under `replaces`." +
+			"\n`unmatched`: no rule matched."})
+	for _, c := range labelledRules(r.Proxies.Envoy) {
+		m.add(c.N, c.Domain, c.Rule, c.Answer)
+	}
+}
+
+func connectionMetrics(t *metricTable, r *reading) {
+	t.single("rlserver_connections", r.Clients,
+		"Open connections on the Redis, HTTP and gRPC ports.")
+	t.single("rlserver_connections_max", r.MaxClients,
+		"Value of --max-clients.")
+	t.single("rlserver_connections_accepted_total", r.Accepted,
+		"Connections that this node has accepted.")
+
+	m := t.family("rlserver_connections_refused_total",
+		"Connections that this node has refused.",
+		label{"reason", "`clients` (--max-clients was reached), `per_addr` (--max-clients-per-addr was " +
+			"reached) or `shutdown`"})
+	m.addCounts(r.Refused)
+
+	m = t.family("rlserver_connections_closed_total",
+		"Connections that have ended.",
+		label{"reason", "the cause, such as `peer` (the caller disconnected) or `idle`. " +
+			"Connections of the HTTP and gRPC ports show no cause, and are counted under `http` and `grpc`"})
+	m.addCounts(r.Closed)
+
+	t.single("rlserver_accept_errors_total", r.AcceptErrors,
+		"Connections that the node could not accept, usually for lack of file descriptors.")
+	t.single("rlserver_panics_total", r.Panics,
+		"Commands that crashed on a bug. The log has the stack trace.")
+
+	m = t.family("rlserver_auth_failures_total",
+		"Failed logins. The log shows the user and the caller's address.",
+		label{"door", "`redis` for the Redis port, `http-addr` for the HTTP port, or `grpc-addr` for the " +
+			"gRPC port. For the admin port, it is `http`"})
+	m.add(r.AuthFailures, "redis")
+	m.add(r.authFailures, "http")
+	for _, c := range r.Proxies.AuthFailures {
+		m.add(c.N, c.Name)
+	}
+
+	m = t.family("rlserver_tls_handshake_failures_total",
+		"TLS handshakes that failed or timed out. The log says why.",
+		label{"door", "the port, as for failed logins"})
+	m.addCounts(r.HandshakeFailures)
+
+	// A failed reload leaves the value unchanged.
+	m = t.family("rlserver_certificate_not_after_seconds",
+		"Unix time when this node's loaded certificate expires.",
+		label{"shown_to", "`clients` for --tls-cert, and `nodes` for --bus-cert"})
+	m.addCounts(r.CertificatesEnd)
+
+	t.single("rlserver_received_bytes_total", r.BytesRead,
+		"Bytes received from callers.")
+	t.single("rlserver_sent_bytes_total", r.BytesWritten,
+		"Bytes sent to callers.")
+}
+
+func bucketMetrics(t *metricTable, r *reading) {
+	// That includes the buckets of policies, and full ones that are not yet deleted.
+	t.single("rlserver_keys", r.Keys,
+		"Buckets that this node stores.")
+	t.single("rlserver_specs", r.Specs,
+		"Different combinations of algorithm, limit, window and burst among this node's buckets.")
+	t.single("rlserver_slots_owned", r.SlotsOwned,
+		"How many of the 16,384 slots this node owns.")
+	t.single("rlserver_memory_bytes", r.MemoryBuckets,
+		"Memory that the buckets take, which --max-memory limits.")
+	t.single("rlserver_memory_limit_bytes", r.MemoryLimit,
+		"Value of --max-memory.")
+
+	m := t.family("rlserver_evictions_total",
+		"Buckets deleted because memory was full.",
+		label{"kind", "one of:" +
+			"\n`full`: the bucket had all its units, so nothing was lost." +
+			"\n`used`: the bucket had a count, which is now lost." +
+			"\n`copy`: the bucket was a replica."})
+	m.add(r.EvictedFull, "full")
+	m.add(r.EvictedNotFull, "used")
+	m.add(r.EvictedCopies, "copy")
+
+	// They are among the evictions of the kind used.
+	t.single("rlserver_customer_evictions_total", r.EvictedCustomers,
+		"Evictions that erased a customer's count in a quota.")
+	t.single("rlserver_no_room_total", r.NoRoom,
+		"Times that a check could not be counted, because memory was full even after evictions.")
+	t.single("rlserver_swept_total", r.Swept,
+		"Buckets deleted because their count was zero and they were idle for --sweep-idle.")
+	t.single("rlserver_sweeps_total", r.Sweeps,
+		"Times that this node searched for unused buckets to delete.")
+	t.single("rlserver_conversions_total", r.Conversions,
+		"Times that a bucket's algorithm, limit, window or burst changed. This happens when you change "+
+			"a limit, or when callers send different limits for one key.")
+}
+
+func policyMetrics(t *metricTable, r *reading) {
+	t.single("rlserver_policies", r.policies,
+		"Policies known to this node.")
+	t.single("rlserver_client_records", r.records,
+		"Client records known to this node.")
+
+	m := t.family("rlserver_policy_decisions_total",
+		"Decisions of all policies. A request to which two policies apply counts twice.",
+		label{"outcome", "`allowed`, `denied` or `exempt` (an exemption matched)"})
+	m.addOutcomes(r.Policies.Decisions, r.Policies.Denied)
+	m.add(r.Policies.Exempted, "exempt")
+
+	m = t.family("rlserver_policy_shadow_decisions_total",
+		"Decisions that shadow policies would have made.",
+		label{"outcome", "`allowed` or `denied`"})
+	m.addOutcomes(r.Policies.Shadowed, r.Policies.ShadowDenied)
+
+	m = t.family("rlserver_policy_answers_total",
+		"Decisions of each policy.",
+		label{"policy", fmt.Sprintf("the policy's name. A policy appears once it has decided a request, "+
+			"unless it names a single client. Only the first %d policies in alphabetical order appear", maxLabelled)},
+		label{"answer", "`allowed`, `denied` or `exempt` (an exemption matched). A " +
+			"shadow policy reports `shadow_allowed` or `shadow_denied`"})
+	for _, c := range r.byPolicy {
+		m.add(c.Decisions-min(c.Decisions, c.Denied), c.Name, "allowed")
+		m.add(c.Denied, c.Name, "denied")
+		m.add(c.Shadowed-min(c.Shadowed, c.ShadowDenied), c.Name, "shadow_allowed")
+		m.add(c.ShadowDenied, c.Name, "shadow_denied")
+		if c.Exempted > 0 {
+			m.add(c.Exempted, c.Name, "exempt")
 		}
 	}
+
+	m = t.family("rlserver_policy_fallbacks_total",
+		"Requests that got the fallback, counted for each policy.",
+		label{"policy", "the same as in rlserver_policy_answers_total"})
+	for _, c := range r.byPolicy {
+		m.add(c.Fallbacks, c.Name)
+	}
 }
 
-// byCommand returns the read function for a metric with one series per command.
-func byCommand(field func(*CommandCount) uint64) func(*reading, func(float64, ...string)) {
-	return func(r *reading, yield func(float64, ...string)) {
-		for i := range r.Commands {
-			yield(float64(field(&r.Commands[i])), r.Commands[i].Name)
+func clusterMetrics(t *metricTable, r *reading) {
+	members, membersAlive := r.Cluster.CountMembers(false)
+	voters, votersAlive := r.Cluster.CountMembers(true)
+	t.single("rlserver_cluster_members", members,
+		"Nodes in the cluster, or 0 before this node joins.")
+	t.single("rlserver_cluster_members_alive", membersAlive,
+		"Nodes that this node can reach, including itself.")
+	t.single("rlserver_cluster_voters", voters,
+		"Voters in the cluster.")
+	t.single("rlserver_cluster_voters_alive", votersAlive,
+		"Voters that this node can reach.")
+	t.single("rlserver_cluster_has_leader", oneIf(r.Cluster.Leader != ""),
+		"1 if this node knows a leader. Without a leader, you cannot change policies, or add or "+
+			"remove nodes.")
+	t.single("rlserver_cluster_is_leader", oneIf(r.Cluster.Leads),
+		"1 if this node is the leader.")
+
+	m := t.family("rlserver_lease_margin_seconds",
+		"How close this node came to losing its permission to decide requests. That permission, the "+
+			"lease, expires unless the voters renew it. The metric is the shortest time that the lease had "+
+			"left. It covers the last 10 to 20 seconds. If the cluster has just one voter, that node omits "+
+			"the metric.")
+	if self := r.Cluster.self(); self != nil && self.Lease.Known && !self.Lease.Sole && self.Lease.Least >= 0 {
+		m.add(self.Lease.Least)
+	}
+
+	t.single("rlserver_lease_lapses_total", r.Cluster.Lapses,
+		"Times that this node's permission to decide requests (its lease) expired before the voters "+
+			"renewed it.")
+	t.single("rlserver_clock_drift_ratio", r.Cluster.Drift,
+		"The largest measured difference in speed between this node's clock and another node's. Up to 0.01 "+
+			"(1%) is safe.")
+	var toMove int64
+	for _, move := range r.Cluster.Moves {
+		toMove += move.Slots
+	}
+	t.single("rlserver_slots_to_move", toMove,
+		"Slots that wait to move to another node.")
+	t.single("rlserver_slots_unowned", r.Cluster.unownedSlots(),
+		"Slots without an owner. Requests for their buckets get the fallback.")
+	t.single("rlserver_raft_applied_index", r.Cluster.Applied,
+		"Sequence number of the latest cluster-wide change that this node has applied.")
+	t.histogram("rlserver_handover_duration_seconds", &r.Handovers.Waited,
+		"How long requests had to wait while their slots moved to another node.")
+	t.single("rlserver_handover_slots_total", r.Handovers.Slots,
+		"Slots that this node has moved to other nodes.")
+	t.single("rlserver_handover_failures_total", r.Handovers.Failed,
+		"Failed attempts to move slots. The cluster retries them.")
+
+	// Findings that are only notes are left out.
+	m = t.family("rlserver_unfit",
+		"1 while this node sees a health problem in a node or gateway.",
+		label{"node", selfEvident}, label{"cause", "the problem, such as `slow_disk`"})
+	for _, v := range r.Cluster.Verdicts {
+		if !v.Note {
+			m.add(1, v.Node, string(v.Cause))
 		}
 	}
+
+	m = t.family("rlserver_member_late",
+		"1 for each node whose replies to this node are repeatedly late or missing. Requests for that "+
+			"node's buckets get the fallback.",
+		label{"node", selfEvident})
+	for _, member := range r.Cluster.Members {
+		if member.Late {
+			m.add(1, member.Name)
+		}
+	}
+
+	m = t.family("rlserver_member_auto_drained",
+		"1 for a node whose slots the leader has moved away because the node was slow.",
+		label{"node", selfEvident})
+	for _, member := range r.Cluster.Members {
+		if member.Slow {
+			m.add(1, member.Name)
+		}
+	}
+
+	t.single("rlserver_cluster_state_conflicts", len(r.Cluster.Difference.From),
+		"Nodes whose policies, records or slot owners differ from this node's. The value is always 0 "+
+			"on a node that agrees with the majority.")
+
+	m = t.family("rlserver_replica_lag_seconds",
+		"How far the replicas on another node lag behind this node's buckets, usually under 0.1 "+
+			"seconds. If this node fails, the counts of that time are missing.",
+		label{"node", selfEvident})
+	for _, f := range r.Cluster.Followers {
+		m.add(f.Lag, f.Node)
+	}
+
+	t.single("rlserver_replica_sent_bytes_total", r.Cluster.Sent,
+		"Bytes that this node has sent to update its replicas.")
+	t.single("rlserver_slots_without_replica", r.Cluster.Unfollowed,
+		"This node's slots that have no replica. If this node fails, the counts in these slots are missing "+
+			"until the node returns.")
+
+	m = t.family("rlserver_slots_taken_over_total",
+		"Slots that this node took over from failed nodes.",
+		label{"counts", "`replica` if a replica supplied the slot's buckets, and `lost` if there " +
+			"was no replica"})
+	m.add(r.Cluster.Forgotten, "lost")
+	m.add(r.Cluster.TakenOver, "replica")
+
+	t.single("rlserver_lost_units_total", r.Cluster.LostUnits,
+		"An estimate of the units that failed nodes had charged, but not yet copied to their replicas. "+
+			"Clients can exceed their limits by this much, unless the failed node returns with its counts.")
+
+	m = t.family("rlserver_slots_awaiting_counts",
+		"Slots whose counts are incomplete until a failed node returns.",
+		label{"node", "the failed node"},
+		label{"counts", "`all` if the slot's counts are missing entirely, or `last` if they lack only the " +
+			"last requests before the failure"})
+	for _, a := range r.Cluster.Risks.Awaited {
+		m.add(a.All, a.Node, "all")
+		m.add(a.Last, a.Node, "last")
+	}
+
+	t.single("rlserver_slots_given_up_total", r.Cluster.Risks.GivenUp,
+		"Slots whose counts were permanently lost, since the cluster was created.")
+
+	m = t.family("rlserver_zone_slots_with_both_copies",
+		"Slots whose owner and replica are both in `zone` (see --failure-zone).",
+		label{"zone", selfEvident})
+	for _, z := range r.Cluster.Risks.Zones {
+		m.add(z.BothCopies, z.Name)
+	}
+
+	m = t.family("rlserver_zone_holds_majority",
+		"1 if losing all nodes in `zone` (see --failure-zone) would leave no majority of voters.",
+		label{"zone", selfEvident})
+	for _, z := range r.Cluster.Risks.Zones {
+		m.add(oneIf(z.Majority), z.Name)
+	}
+
+	t.single("rlserver_replica_keys", r.Cluster.Copies,
+		"Buckets that this node stores as replicas. Their memory is part of rlserver_memory_bytes.")
+
+	m = t.family("rlserver_last_backup_timestamp_seconds",
+		"Unix time of the last complete backup requested from this node, or 0. For the cluster's last "+
+			"backup, take the maximum over all nodes.",
+		label{"cluster_id", selfEvident})
+	if r.Cluster.ID != "" && r.Cluster.Mode != "gateway" {
+		m.add(r.lastBackup, r.Cluster.ID)
+	}
 }
 
-// byOutcome returns a read function that splits the decisions of all policies into an "allowed" and
-// a "denied" series.
-func byOutcome(answers func(*PolicyCount) (all, denied uint64)) func(*reading, func(float64, ...string)) {
-	return func(r *reading, yield func(float64, ...string)) {
-		all, denied := answers(&r.Policies)
-		// min prevents an underflow: the two counters are read separately, so denied can exceed
-		// all.
-		yield(float64(all-min(all, denied)), "allowed")
-		yield(float64(denied), "denied")
-	}
+func diskMetrics(t *metricTable, r *reading) {
+	t.single("rlserver_disk_loading", oneIf(r.Disk.Loading),
+		"1 while the node loads its buckets at startup.")
+	t.single("rlserver_disk_stopped", oneIf(r.Disk.Stopped),
+		"1 while the node decides requests without saving its buckets. The command INFO persistence "+
+			"shows the details.")
+	// Only writes to the journal count, here and in the next metric.
+	// A busy bucket is written once a second, or up to 20 times a second with --sync always.
+	t.single("rlserver_disk_written_buckets_total", r.Disk.WrittenBuckets,
+		"Changed buckets that the node wrote to disk.")
+	t.single("rlserver_disk_written_bytes_total", r.Disk.WrittenBytes,
+		"Bytes that the node wrote to disk for changed buckets.")
+	t.single("rlserver_disk_syncs_total", r.Disk.Syncs,
+		"Times that the node flushed its writes to disk.")
+	// It does so after startup, to shorten the journal, and for RL.SAVE.
+	t.single("rlserver_disk_saves_total", r.Disk.Saves,
+		"Times that the node saved all its buckets at once.")
+	t.single("rlserver_disk_failures_total", r.Disk.Failures,
+		"Failed attempts to write buckets to disk. The node retries every 10 seconds.")
+	// A file's half-written end does not count.
+	t.single("rlserver_disk_damaged_total", r.Disk.Damaged,
+		"Damaged parts of data files that the node found at startup. The buckets in these parts are lost.")
+}
+
+func otherMetrics(t *metricTable, r *reading) {
+	m := t.family("rlserver_http_refused_total",
+		"Requests that the admin port refused.",
+		label{"reason", "one of:" +
+			"\n`host`: --admin-host does not list the request's host name." +
+			"\n`origin`: a browser sent the request from another site's page." +
+			"\n`auth`: a login or permission was missing."})
+	m.addCounts(r.refused)
 }
 
 // maxLabelled is the maximum number of policies, and of Envoy rules, that get their own Prometheus
@@ -121,657 +527,4 @@ func labelledRules(counts []EnvoyCount) []EnvoyCount {
 		}
 	}
 	return counts
-}
-
-// metrics returns the definitions of all rlserver_* metrics.
-func metrics() []metric {
-	outcome := []label{{"outcome", "`allowed` or `denied`"}}
-	command := []label{{"command", selfEvident}} // a subcommand is written as in client|list
-	return []metric{
-		{
-			name: "rlserver_build_info", kind: gauge,
-			help:   "Always 1. The labels name the releases of rlserver and Go.",
-			labels: []label{{"version", selfEvident}, {"go_version", selfEvident}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				yield(1, r.Version, runtime.Version())
-			},
-		},
-		{
-			name: "rlserver_ready", kind: gauge,
-			help: "1 if the health check /readyz succeeds.",
-			read: boolean(func(r *reading) bool { return r.ready }),
-		},
-		{
-			name: "rlserver_decisions_total", kind: counter,
-			help: "Requests allowed or denied, on all ports. Checks that only read a bucket (option PEEK) are " +
-				"left out.",
-			labels: []label{
-				{"algorithm", "the limit's algorithm. Blocks and exemptions have no algorithm, and are counted " +
-					"under `token-bucket`"},
-				{"outcome", "`allowed` or `denied`"},
-			},
-			read: func(r *reading, yield func(float64, ...string)) {
-				for _, a := range limit.AllAlgorithms() {
-					yield(float64(r.Decisions[a].Allowed), a.String(), "allowed")
-					yield(float64(r.Decisions[a].Denied), a.String(), "denied")
-				}
-			},
-		},
-		{
-			name: "rlserver_decision_duration_seconds", kind: histogram,
-			help: "Time from reading a request until its reply is ready. If a caller pipelines several requests, " +
-				"each is recorded with the time of the whole batch.",
-			times: func(r *reading) *Histogram { return &r.Latency },
-		},
-		{
-			name: "rlserver_decisions_replaced_total", kind: counter,
-			help: "Requests that got a fallback or an error, although the bucket's owner may have charged them. " +
-				"This happens if the owner changes, or does not reply in time.",
-			read: scalar(func(r *reading) uint64 { return r.Replaced }),
-		},
-		{
-			name: "rlserver_remembered_denials_total", kind: counter,
-			help: "Requests that this node denied without asking the bucket's owner, because it remembered a " +
-				"recent denial for that bucket.",
-			read: scalar(func(r *reading) uint64 { return r.Remembered }),
-		},
-		{
-			name: "rlserver_fallbacks_total", kind: counter,
-			help:   "Requests that got the fallback because the bucket's owner did not answer.",
-			labels: []label{{"answer", "`open` (allow), `closed` (deny), `local` (allow a part of the limit) or `error`"}},
-			read:   byName(func(r *reading) []Count { return r.Fallbacks }),
-		},
-		{
-			name: "rlserver_fallback_units_total", kind: counter,
-			help: "Units that the fallback allowed while a bucket's owner did not answer. The node asks the " +
-				"owner to charge them later.",
-			labels: []label{{"outcome", "one of:" +
-				"\n`charged`: the owner charged them." +
-				"\n`dropped`: they were never charged, because memory was full or this node stopped." +
-				"\n`reserved`: they belong to a reservation, and are charged when the caller settles it." +
-				"\n`unknown`: the owner did not confirm." +
-				"\n`waived`: they are no longer owed, because the bucket has refilled or was reset, or because they are retries with ONCE."}},
-			read: byName(func(r *reading) []Count { return r.FallbackUnits }),
-		},
-		{
-			name: "rlserver_give_back_units_total", kind: counter,
-			help: "Units that this node tried to refund for denied requests. A refund is due if one policy has charged a " +
-				"request, and another policy then denies it.",
-			labels: []label{{"outcome", "one of:" +
-				"\n`returned`: the refund succeeded." +
-				"\n`expired`: the node skipped the refund, because the bucket was about to refill." +
-				"\n`lost`: the refund failed." +
-				"\n`unknown`: the bucket's owner did not reply."}},
-			read: byName(func(r *reading) []Count { return r.GiveBackUnits }),
-		},
-		{
-			name: "rlserver_lost_give_backs_total", kind: counter,
-			help: "Refunds for denied requests that the bucket's owner did not confirm. These requests may still " +
-				"be in the client's count.",
-			read: scalar(func(r *reading) uint64 { return r.LostGiveBacks }),
-		},
-		{
-			name: "rlserver_stock_units_total", kind: counter,
-			// Units that are neither used nor returned are in stock, or stay charged.
-			help: "Prefetched units. For a policy with PREFETCH, a node fetches a batch of units from the " +
-				"bucket's owner, and spends them without asking again.",
-			labels: []label{{"event", "`prefetched` (taken), `used` or `returned` (given back)"}},
-			read:   byName(func(r *reading) []Count { return r.StockUnits }),
-		},
-		{
-			name: "rlserver_keys_too_long_total", kind: counter,
-			help: "Requests that got an error because a key or client name exceeded --max-key.",
-			read: scalar(func(r *reading) uint64 { return r.KeysTooLong }),
-		},
-		{
-			name: "rlserver_logs_too_large_total", kind: counter,
-			help: "Requests that got an error because their limit exceeded --max-log, the maximum for the " +
-				"algorithm sliding-log.",
-			read: scalar(func(r *reading) uint64 { return r.LogsTooLarge }),
-		},
-		{
-			name: "rlserver_commands_total", kind: counter, labels: command,
-			help: "Commands that this node has run.",
-			read: byCommand(func(c *CommandCount) uint64 { return c.Calls }),
-		},
-		{
-			name: "rlserver_commands_rejected_total", kind: counter, labels: command,
-			help: "Commands refused for a wrong number of arguments or a missing permission.",
-			read: byCommand(func(c *CommandCount) uint64 { return c.Rejected }),
-		},
-		{
-			name: "rlserver_commands_failed_total", kind: counter, labels: command,
-			help: "Commands that ran and returned an error.",
-			read: byCommand(func(c *CommandCount) uint64 { return c.Failed }),
-		},
-		{
-			name: "rlserver_errors_total", kind: counter,
-			help:   "Error replies on the Redis port.",
-			labels: []label{{"code", "the error's first word, such as `ERR`"}},
-			read:   byName(func(r *reading) []Count { return r.Errors }),
-		},
-		{
-			name: "rlserver_replies_total", kind: counter,
-			help: "Replies on the HTTP and gRPC ports.",
-			labels: []label{
-				{"route", "`allow`, `check`, `refund` or `usage` for the JSON API. For Envoy, it is " +
-					"`envoy-json`, `envoy-grpc` or `ext-authz`. Checks from other proxies have the route " +
-					"`forward-auth`, and all remaining requests have `other`"},
-				{"status", "the HTTP status, or its equivalent for gRPC. A denial has status 200 in the JSON " +
-					"API, and 429 or 403 in forward-auth"},
-			},
-			read: func(r *reading, yield func(float64, ...string)) {
-				for _, c := range r.Proxies.Replies {
-					yield(float64(c.N), c.Route, strconv.Itoa(c.Status))
-				}
-			},
-		},
-		{
-			name: "rlserver_abandoned_requests_total", kind: counter,
-			help: "Checks whose caller stopped waiting for the reply. A proxy then usually passes the " +
-				"visitor's request.",
-			labels: []label{{"door", "`http-addr` for the HTTP port, or `grpc-addr` for the gRPC port"}},
-			read:   byName(func(r *reading) []Count { return r.Proxies.Abandoned }),
-		},
-		{
-			name: "rlserver_envoy_answers_total", kind: counter,
-			help: "Decisions for Envoy's rate limit filter. Each descriptor counts once. If your policies also " +
-				"decide the request, it counts once more.",
-			labels: []label{
-				{"domain", "the domain's name, or empty for an unknown domain"},
-				// The rules in use are sorted by domain and name, and the first ones appear.
-				{"rule", fmt.Sprintf("the name of the limit that matched in the domain's file. A limit without a "+
-					"name is shown by its descriptors, such as `plan=free,user`. For a decision of your "+
-					"policies, the label is `(policies)`. At most %d rules appear", maxLabelled)},
-				{"answer", "one of:" +
-					"\n`allowed`, `denied`: the rule's decision." +
-					"\n`shadow_allowed`, `shadow_denied`: what a rule with `shadow_mode` would have decided." +
-					"\n`replaced`: another matching rule lists this one under `replaces`." +
-					"\n`unmatched`: no rule matched."},
-			},
-			read: func(r *reading, yield func(float64, ...string)) {
-				for _, c := range labelledRules(r.Proxies.Envoy) {
-					yield(float64(c.N), c.Domain, c.Rule, c.Answer)
-				}
-			},
-		},
-		{
-			name: "rlserver_connections", kind: gauge,
-			help: "Open connections on the Redis, HTTP and gRPC ports.",
-			read: scalar(func(r *reading) int64 { return r.Clients }),
-		},
-		{
-			name: "rlserver_connections_max", kind: gauge,
-			help: "Value of --max-clients.",
-			read: scalar(func(r *reading) int64 { return r.MaxClients }),
-		},
-		{
-			name: "rlserver_connections_accepted_total", kind: counter,
-			help: "Connections that this node has accepted.",
-			read: scalar(func(r *reading) uint64 { return r.Accepted }),
-		},
-		{
-			name: "rlserver_connections_refused_total", kind: counter,
-			labels: []label{{"reason", "`clients` (--max-clients was reached), `per_addr` (--max-clients-per-addr was " +
-				"reached) or `shutdown`"}},
-			help: "Connections that this node has refused.",
-			read: byName(func(r *reading) []Count { return r.Refused }),
-		},
-		{
-			name: "rlserver_connections_closed_total", kind: counter,
-			labels: []label{{"reason", "the cause, such as `peer` (the caller disconnected) or `idle`. " +
-				"Connections of the HTTP and gRPC ports show no cause, and are counted under `http` and `grpc`"}},
-			help: "Connections that have ended.",
-			read: byName(func(r *reading) []Count { return r.Closed }),
-		},
-		{
-			name: "rlserver_accept_errors_total", kind: counter,
-			help: "Connections that the node could not accept, usually for lack of file descriptors.",
-			read: scalar(func(r *reading) uint64 { return r.AcceptErrors }),
-		},
-		{
-			name: "rlserver_panics_total", kind: counter,
-			help: "Commands that crashed on a bug. The log has the stack trace.",
-			read: scalar(func(r *reading) uint64 { return r.Panics }),
-		},
-		{
-			name: "rlserver_auth_failures_total", kind: counter,
-			help: "Failed logins. The log shows the user and the caller's address.",
-			labels: []label{{"door", "`redis` for the Redis port, `http-addr` for the HTTP port, or `grpc-addr` for the " +
-				"gRPC port. For the admin port, it is `http`"}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				yield(float64(r.AuthFailures), "redis")
-				yield(float64(r.authFailures), "http")
-				for _, c := range r.Proxies.AuthFailures {
-					yield(float64(c.N), c.Name)
-				}
-			},
-		},
-		{
-			name: "rlserver_tls_handshake_failures_total", kind: counter,
-			help:   "TLS handshakes that failed or timed out. The log says why.",
-			labels: []label{{"door", "the port, as for failed logins"}},
-			read:   byName(func(r *reading) []Count { return r.HandshakeFailures }),
-		},
-		{
-			name: "rlserver_certificate_not_after_seconds", kind: gauge,
-			// A failed reload leaves the value unchanged.
-			help:   "Unix time when this node's loaded certificate expires.",
-			labels: []label{{"shown_to", "`clients` for --tls-cert, and `nodes` for --bus-cert"}},
-			read:   byName(func(r *reading) []Count { return r.CertificatesEnd }),
-		},
-		{
-			name: "rlserver_received_bytes_total", kind: counter,
-			help: "Bytes received from callers.",
-			read: scalar(func(r *reading) uint64 { return r.BytesRead }),
-		},
-		{
-			name: "rlserver_sent_bytes_total", kind: counter,
-			help: "Bytes sent to callers.",
-			read: scalar(func(r *reading) uint64 { return r.BytesWritten }),
-		},
-		{
-			name: "rlserver_keys", kind: gauge,
-			// That includes the buckets of policies, and full ones that are not yet deleted.
-			help: "Buckets that this node stores.",
-			read: scalar(func(r *reading) int64 { return r.Keys }),
-		},
-		{
-			name: "rlserver_specs", kind: gauge,
-			help: "Different combinations of algorithm, limit, window and burst among this node's buckets.",
-			read: scalar(func(r *reading) int64 { return r.Specs }),
-		},
-		{
-			name: "rlserver_slots_owned", kind: gauge,
-			help: "How many of the 16,384 slots this node owns.",
-			read: scalar(func(r *reading) int64 { return r.SlotsOwned }),
-		},
-		{
-			name: "rlserver_memory_bytes", kind: gauge,
-			help: "Memory that the buckets take, which --max-memory limits.",
-			read: scalar(func(r *reading) int64 { return r.MemoryBuckets }),
-		},
-		{
-			name: "rlserver_memory_limit_bytes", kind: gauge,
-			help: "Value of --max-memory.",
-			read: scalar(func(r *reading) int64 { return r.MemoryLimit }),
-		},
-		{
-			name: "rlserver_evictions_total", kind: counter,
-			help: "Buckets deleted because memory was full.",
-			labels: []label{{"kind", "one of:" +
-				"\n`full`: the bucket had all its units, so nothing was lost." +
-				"\n`used`: the bucket had a count, which is now lost." +
-				"\n`copy`: the bucket was a replica."}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				yield(float64(r.EvictedFull), "full")
-				yield(float64(r.EvictedNotFull), "used")
-				yield(float64(r.EvictedCopies), "copy")
-			},
-		},
-		{
-			name: "rlserver_customer_evictions_total", kind: counter,
-			// They are among the evictions of the kind used.
-			help: "Evictions that erased a customer's count in a quota.",
-			read: scalar(func(r *reading) uint64 { return r.EvictedCustomers }),
-		},
-		{
-			name: "rlserver_no_room_total", kind: counter,
-			help: "Times that a check could not be counted, because memory was full even after evictions.",
-			read: scalar(func(r *reading) uint64 { return r.NoRoom }),
-		},
-		{
-			name: "rlserver_swept_total", kind: counter,
-			help: "Buckets deleted because their count was zero and they were idle for --sweep-idle.",
-			read: scalar(func(r *reading) uint64 { return r.Swept }),
-		},
-		{
-			name: "rlserver_sweeps_total", kind: counter,
-			help: "Times that this node searched for unused buckets to delete.",
-			read: scalar(func(r *reading) uint64 { return r.Sweeps }),
-		},
-		{
-			name: "rlserver_conversions_total", kind: counter,
-			help: "Times that a bucket's algorithm, limit, window or burst changed. This happens when you change " +
-				"a limit, or when callers send different limits for one key.",
-			read: scalar(func(r *reading) uint64 { return r.Conversions }),
-		},
-		{
-			name: "rlserver_policies", kind: gauge,
-			help: "Policies known to this node.",
-			read: scalar(func(r *reading) int64 { return r.policies }),
-		},
-		{
-			name: "rlserver_client_records", kind: gauge,
-			help: "Client records known to this node.",
-			read: scalar(func(r *reading) int64 { return r.records }),
-		},
-		{
-			name: "rlserver_policy_decisions_total", kind: counter,
-			help:   "Decisions of all policies. A request to which two policies apply counts twice.",
-			labels: []label{{"outcome", "`allowed`, `denied` or `exempt` (an exemption matched)"}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				byOutcome(func(c *PolicyCount) (all, denied uint64) { return c.Decisions, c.Denied })(r, yield)
-				yield(float64(r.Policies.Exempted), "exempt")
-			},
-		},
-		{
-			name: "rlserver_policy_shadow_decisions_total", kind: counter, labels: outcome,
-			help: "Decisions that shadow policies would have made.",
-			read: byOutcome(func(c *PolicyCount) (all, denied uint64) { return c.Shadowed, c.ShadowDenied }),
-		},
-		{
-			name: "rlserver_policy_answers_total", kind: counter,
-			help: "Decisions of each policy.",
-			labels: []label{
-				{"policy", fmt.Sprintf("the policy's name. A policy appears once it has decided a request, "+
-					"unless it names a single client. Only the first %d policies in alphabetical order appear", maxLabelled)},
-				{"answer", "`allowed`, `denied` or `exempt` (an exemption matched). A " +
-					"shadow policy reports `shadow_allowed` or `shadow_denied`"},
-			},
-			read: func(r *reading, yield func(float64, ...string)) {
-				for _, c := range r.byPolicy {
-					yield(float64(c.Decisions-min(c.Decisions, c.Denied)), c.Name, "allowed")
-					yield(float64(c.Denied), c.Name, "denied")
-					yield(float64(c.Shadowed-min(c.Shadowed, c.ShadowDenied)), c.Name, "shadow_allowed")
-					yield(float64(c.ShadowDenied), c.Name, "shadow_denied")
-					if c.Exempted > 0 {
-						yield(float64(c.Exempted), c.Name, "exempt")
-					}
-				}
-			},
-		},
-		{
-			name: "rlserver_policy_fallbacks_total", kind: counter,
-			help:   "Requests that got the fallback, counted for each policy.",
-			labels: []label{{"policy", "the same as in rlserver_policy_answers_total"}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				for _, c := range r.byPolicy {
-					yield(float64(c.Fallbacks), c.Name)
-				}
-			},
-		},
-		{
-			name: "rlserver_cluster_members", kind: gauge,
-			help: "Nodes in the cluster, or 0 before this node joins.",
-			read: scalar(func(r *reading) int64 { all, _ := r.Cluster.CountMembers(false); return all }),
-		},
-		{
-			name: "rlserver_cluster_members_alive", kind: gauge,
-			help: "Nodes that this node can reach, including itself.",
-			read: scalar(func(r *reading) int64 { _, alive := r.Cluster.CountMembers(false); return alive }),
-		},
-		{
-			name: "rlserver_cluster_voters", kind: gauge,
-			help: "Voters in the cluster.",
-			read: scalar(func(r *reading) int64 { all, _ := r.Cluster.CountMembers(true); return all }),
-		},
-		{
-			name: "rlserver_cluster_voters_alive", kind: gauge,
-			help: "Voters that this node can reach.",
-			read: scalar(func(r *reading) int64 { _, alive := r.Cluster.CountMembers(true); return alive }),
-		},
-		{
-			name: "rlserver_cluster_has_leader", kind: gauge,
-			help: "1 if this node knows a leader. Without a leader, you cannot change policies, or add or " +
-				"remove nodes.",
-			read: boolean(func(r *reading) bool { return r.Cluster.Leader != "" }),
-		},
-		{
-			name: "rlserver_cluster_is_leader", kind: gauge,
-			help: "1 if this node is the leader.",
-			read: boolean(func(r *reading) bool { return r.Cluster.Leads }),
-		},
-		{
-			name: "rlserver_lease_margin_seconds", kind: gauge,
-			help: "How close this node came to losing its permission to decide requests. That permission, the " +
-				"lease, expires unless the voters renew it. The metric is the shortest time that the lease had " +
-				"left. It covers the last 10 to 20 seconds. If the cluster has just one voter, that node omits " +
-				"the metric.",
-			read: func(r *reading, yield func(float64, ...string)) {
-				if m := r.Cluster.self(); m != nil && m.Lease.Known && !m.Lease.Sole && m.Lease.Least >= 0 {
-					yield(m.Lease.Least)
-				}
-			},
-		},
-		{
-			name: "rlserver_lease_lapses_total", kind: counter,
-			help: "Times that this node's permission to decide requests (its lease) expired before the voters " +
-				"renewed it.",
-			read: scalar(func(r *reading) uint64 { return r.Cluster.Lapses }),
-		},
-		{
-			name: "rlserver_clock_drift_ratio", kind: gauge,
-			help: "The largest measured difference in speed between this node's clock and another node's. Up to 0.01 " +
-				"(1%) is safe.",
-			read: func(r *reading, yield func(float64, ...string)) { yield(r.Cluster.Drift) },
-		},
-		{
-			name: "rlserver_slots_to_move", kind: gauge,
-			help: "Slots that wait to move to another node.",
-			read: scalar(func(r *reading) (n int64) {
-				for _, m := range r.Cluster.Moves {
-					n += m.Slots
-				}
-				return n
-			}),
-		},
-		{
-			name: "rlserver_slots_unowned", kind: gauge,
-			help: "Slots without an owner. Requests for their buckets get the fallback.",
-			read: scalar(func(r *reading) int64 { return r.Cluster.unownedSlots() }),
-		},
-		{
-			name: "rlserver_raft_applied_index", kind: gauge,
-			help: "Sequence number of the latest cluster-wide change that this node has applied.",
-			read: scalar(func(r *reading) uint64 { return r.Cluster.Applied }),
-		},
-		{
-			name: "rlserver_handover_duration_seconds", kind: histogram,
-			help:  "How long requests had to wait while their slots moved to another node.",
-			times: func(r *reading) *Histogram { return &r.Handovers.Waited },
-		},
-		{
-			name: "rlserver_handover_slots_total", kind: counter,
-			help: "Slots that this node has moved to other nodes.",
-			read: scalar(func(r *reading) uint64 { return r.Handovers.Slots }),
-		},
-		{
-			name: "rlserver_handover_failures_total", kind: counter,
-			help: "Failed attempts to move slots. The cluster retries them.",
-			read: scalar(func(r *reading) uint64 { return r.Handovers.Failed }),
-		},
-		{
-			name: "rlserver_unfit", kind: gauge,
-			// Findings that are only notes are left out.
-			help:   "1 while this node sees a health problem in a node or gateway.",
-			labels: []label{{"node", selfEvident}, {"cause", "the problem, such as `slow_disk`"}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				for _, v := range r.Cluster.Verdicts {
-					if !v.Note {
-						yield(1, v.Node, string(v.Cause))
-					}
-				}
-			},
-		},
-		{
-			name: "rlserver_member_late", kind: gauge,
-			help: "1 for each node whose replies to this node are repeatedly late or missing. Requests for that " +
-				"node's buckets get the fallback.",
-			labels: []label{{"node", selfEvident}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				for _, m := range r.Cluster.Members {
-					if m.Late {
-						yield(1, m.Name)
-					}
-				}
-			},
-		},
-		{
-			name: "rlserver_member_auto_drained", kind: gauge,
-			help:   "1 for a node whose slots the leader has moved away because the node was slow.",
-			labels: []label{{"node", selfEvident}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				for _, m := range r.Cluster.Members {
-					if m.Slow {
-						yield(1, m.Name)
-					}
-				}
-			},
-		},
-		{
-			name: "rlserver_cluster_state_conflicts", kind: gauge,
-			help: "Nodes whose policies, records or slot owners differ from this node's. The value is always 0 " +
-				"on a node that agrees with the majority.",
-			read: scalar(func(r *reading) int64 { return int64(len(r.Cluster.Difference.From)) }),
-		},
-		{
-			name: "rlserver_replica_lag_seconds", kind: gauge,
-			help: "How far the replicas on another node lag behind this node's buckets, usually under 0.1 " +
-				"seconds. If this node fails, the counts of that time are missing.",
-			labels: []label{{"node", selfEvident}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				for _, f := range r.Cluster.Followers {
-					yield(f.Lag, f.Node)
-				}
-			},
-		},
-		{
-			name: "rlserver_replica_sent_bytes_total", kind: counter,
-			help: "Bytes that this node has sent to update its replicas.",
-			read: scalar(func(r *reading) uint64 { return r.Cluster.Sent }),
-		},
-		{
-			name: "rlserver_slots_without_replica", kind: gauge,
-			help: "This node's slots that have no replica. If this node fails, the counts in these slots are missing " +
-				"until the node returns.",
-			read: scalar(func(r *reading) int64 { return r.Cluster.Unfollowed }),
-		},
-		{
-			name: "rlserver_slots_taken_over_total", kind: counter,
-			help: "Slots that this node took over from failed nodes.",
-			labels: []label{{"counts", "`replica` if a replica supplied the slot's buckets, and `lost` if there " +
-				"was no replica"}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				yield(float64(r.Cluster.Forgotten), "lost")
-				yield(float64(r.Cluster.TakenOver), "replica")
-			},
-		},
-		{
-			name: "rlserver_lost_units_total", kind: counter,
-			help: "An estimate of the units that failed nodes had charged, but not yet copied to their replicas. " +
-				"Clients can exceed their limits by this much, unless the failed node returns with its counts.",
-			read: scalar(func(r *reading) uint64 { return r.Cluster.LostUnits }),
-		},
-		{
-			name: "rlserver_slots_awaiting_counts", kind: gauge,
-			help: "Slots whose counts are incomplete until a failed node returns.",
-			labels: []label{
-				{"node", "the failed node"},
-				{"counts", "`all` if the slot's counts are missing entirely, or `last` if they lack only the " +
-					"last requests before the failure"},
-			},
-			read: func(r *reading, yield func(float64, ...string)) {
-				for _, a := range r.Cluster.Risks.Awaited {
-					yield(float64(a.All), a.Node, "all")
-					yield(float64(a.Last), a.Node, "last")
-				}
-			},
-		},
-		{
-			name: "rlserver_slots_given_up_total", kind: counter,
-			help: "Slots whose counts were permanently lost, since the cluster was created.",
-			read: scalar(func(r *reading) uint64 { return r.Cluster.Risks.GivenUp }),
-		},
-		{
-			name: "rlserver_zone_slots_with_both_copies", kind: gauge,
-			help:   "Slots whose owner and replica are both in `zone` (see --failure-zone).",
-			labels: []label{{"zone", selfEvident}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				for _, z := range r.Cluster.Risks.Zones {
-					yield(float64(z.BothCopies), z.Name)
-				}
-			},
-		},
-		{
-			name: "rlserver_zone_holds_majority", kind: gauge,
-			help:   "1 if losing all nodes in `zone` (see --failure-zone) would leave no majority of voters.",
-			labels: []label{{"zone", selfEvident}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				for _, z := range r.Cluster.Risks.Zones {
-					yield(float64(oneIf(z.Majority)), z.Name)
-				}
-			},
-		},
-		{
-			name: "rlserver_replica_keys", kind: gauge,
-			help: "Buckets that this node stores as replicas. Their memory is part of rlserver_memory_bytes.",
-			read: scalar(func(r *reading) int64 { return r.Cluster.Copies }),
-		},
-		{
-			name: "rlserver_last_backup_timestamp_seconds", kind: gauge,
-			help: "Unix time of the last complete backup requested from this node, or 0. For the cluster's last " +
-				"backup, take the maximum over all nodes.",
-			labels: []label{{"cluster_id", selfEvident}},
-			read: func(r *reading, yield func(float64, ...string)) {
-				if r.Cluster.ID != "" && r.Cluster.Mode != "gateway" {
-					yield(float64(r.lastBackup), r.Cluster.ID)
-				}
-			},
-		},
-		{
-			name: "rlserver_disk_loading", kind: gauge,
-			help: "1 while the node loads its buckets at startup.",
-			read: boolean(func(r *reading) bool { return r.Disk.Loading }),
-		},
-		{
-			name: "rlserver_disk_stopped", kind: gauge,
-			help: "1 while the node decides requests without saving its buckets. The command INFO persistence " +
-				"shows the details.",
-			read: boolean(func(r *reading) bool { return r.Disk.Stopped }),
-		},
-		{
-			name: "rlserver_disk_written_buckets_total", kind: counter,
-			// Only writes to the journal count, here and in the next metric.
-			// A busy bucket is written once a second, or up to 20 times a second with --sync always.
-			help: "Changed buckets that the node wrote to disk.",
-			read: scalar(func(r *reading) uint64 { return r.Disk.WrittenBuckets }),
-		},
-		{
-			name: "rlserver_disk_written_bytes_total", kind: counter,
-			help: "Bytes that the node wrote to disk for changed buckets.",
-			read: scalar(func(r *reading) uint64 { return r.Disk.WrittenBytes }),
-		},
-		{
-			name: "rlserver_disk_syncs_total", kind: counter,
-			help: "Times that the node flushed its writes to disk.",
-			read: scalar(func(r *reading) uint64 { return r.Disk.Syncs }),
-		},
-		{
-			name: "rlserver_disk_saves_total", kind: counter,
-			// It does so after startup, to shorten the journal, and for RL.SAVE.
-			help: "Times that the node saved all its buckets at once.",
-			read: scalar(func(r *reading) uint64 { return r.Disk.Saves }),
-		},
-		{
-			name: "rlserver_disk_failures_total", kind: counter,
-			help: "Failed attempts to write buckets to disk. The node retries every 10 seconds.",
-			read: scalar(func(r *reading) uint64 { return r.Disk.Failures }),
-		},
-		{
-			name: "rlserver_disk_damaged_total", kind: counter,
-			// A file's half-written end does not count.
-			help: "Damaged parts of data files that the node found at startup. The buckets in these parts are lost.",
-			read: scalar(func(r *reading) uint64 { return r.Disk.Damaged }),
-		},
-		{
-			name: "rlserver_http_refused_total", kind: counter,
-			labels: []label{{"reason", "one of:" +
-				"\n`host`: --admin-host does not list the request's host name." +
-				"\n`origin`: a browser sent the request from another site's page." +
-				"\n`auth`: a login or permission was missing."}},
-			help: "Requests that the admin port refused.",
-			read: byName(func(r *reading) []Count { return r.refused }),
-		},
-	}
 }

@@ -28,14 +28,9 @@ func TestMetricsPage(t *testing.T) {
 	if diff := cmp.Diff(want.String(), string(page)); diff != "" {
 		t.Errorf("docs/reference/metrics.md is stale; run make docs (-want +got):\n%s", diff)
 	}
-	for _, m := range metrics() {
+	for _, m := range metrics(&reading{}) {
 		if !regexp.MustCompile("\n- `" + m.name + "[`{]").Match(page) {
 			t.Errorf("%s is not on the page", m.name)
-		}
-	}
-	for first, text := range metricSections() {
-		if !strings.Contains(string(page), text+"\n\n- `"+first) {
-			t.Errorf("no section begins with %s", first)
 		}
 	}
 }
@@ -44,16 +39,13 @@ func TestMetricsPage(t *testing.T) {
 func TestMetricsTable(t *testing.T) {
 	name := regexp.MustCompile(`^rlserver_[a-z]+(_[a-z]+)*$`)
 	seen := make(map[string]bool)
-	for _, m := range metrics() {
+	for _, m := range metrics(&reading{}) {
 		if !name.MatchString(m.name) || seen[m.name] {
 			t.Errorf("%s: invalid or duplicate name", m.name)
 		}
 		seen[m.name] = true
-		if counts := strings.HasSuffix(m.name, "_total"); counts != (m.kind == counter) {
-			t.Errorf("%s is a %s", m.name, m.kind)
-		}
-		if timed := strings.HasSuffix(m.name, "_duration_seconds"); timed != (m.kind == histogram) {
-			t.Errorf("%s is a %s", m.name, m.kind)
+		if timed := strings.HasSuffix(m.name, "_duration_seconds"); timed != (m.times != nil) {
+			t.Errorf("%s: only a histogram's name may end in _duration_seconds, and it must", m.name)
 		}
 		if !strings.HasSuffix(m.help, ".") {
 			t.Errorf("%s: the help %q does not end with a period", m.name, m.help)
@@ -99,7 +91,7 @@ func TestScrape(t *testing.T) {
 	})
 	url := serve(t, withPolicies(node, PolicyCount{Name: "login"}))
 	lines := scrape(t, url)
-	for _, m := range metrics() {
+	for _, m := range metrics(&reading{}) {
 		if !slices.ContainsFunc(lines, func(line string) bool {
 			rest, found := strings.CutPrefix(line, m.name)
 			return found && strings.Trim(rest[:1], "{ _") == ""
