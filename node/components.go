@@ -2,6 +2,9 @@ package node
 
 import (
 	"context"
+	"hash/maphash"
+	"math/rand/v2"
+	"time"
 
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/cluster/discovery"
@@ -207,4 +210,19 @@ func (c *components) loading() error {
 		return err
 	}
 	return c.persister.Loading()
+}
+
+// newBuckets returns an empty bucket store. collect selects the readers (disk, replica) for which
+// it tracks changed buckets. Its hash and its eviction order are seeded randomly, so that a client
+// cannot choose keys that all land in one search tree and slow down lookups.
+func newBuckets(memory config.Bytes, sweepIdle time.Duration, maxIDs int64, collect state.Collector) (*state.Store, error) {
+	seed := maphash.MakeSeed()
+	return state.New(state.Config{
+		MaxMemory: int64(memory),
+		Collect:   collect,
+		MaxIDs:    maxIDs,
+		SweepIdle: sweepIdle,
+		Hash:      func(key []byte) uint64 { return maphash.Bytes(seed, key) },
+		Rand:      rand.Uint64,
+	})
 }

@@ -2,11 +2,14 @@ package node
 
 import (
 	"crypto/rand"
+	"strconv"
 	"sync"
 
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/policy"
 )
 
 // openGateway sets the node up as a gateway, which owns no slots and forwards requests to the
@@ -44,4 +47,108 @@ func (n *Node) openGateway() (r role, err error) {
 		Gateway: true,
 	}
 	return r, nil
+}
+
+// gatewayPolicies gives read-only access to the cluster's policies.
+type gatewayPolicies struct {
+	gateway *cluster.Gateway
+	bounds  limit.Bounds
+}
+
+// View implements ops.Policies. It returns the gateway's copy of the policies, which may lag
+// behind the cluster.
+func (p gatewayPolicies) View() *policy.View { return p.gateway.View().Policies }
+
+// Latest implements ops.Policies. It always fails, because only a member can provide policies
+// that are certainly up to date.
+func (p gatewayPolicies) Latest(done func(*policy.View, error)) { done(nil, p.gateway.ReadOnlyError()) }
+
+// Bounds implements ops.Policies. It returns the configured bounds that a policy's limit must
+// stay within.
+func (p gatewayPolicies) Bounds() limit.Bounds { return p.bounds }
+
+// Set implements ops.Policies. It always fails, because a gateway cannot change policies.
+func (p gatewayPolicies) Set(_ *policy.Policy, _ *uint64, done func(version uint64, err error)) {
+	done(0, p.gateway.ReadOnlyError())
+}
+
+// Delete implements ops.Policies. It always fails, because a gateway cannot change policies.
+func (p gatewayPolicies) Delete(_ string, _ *uint64, done func(existed bool, err error)) {
+	done(false, p.gateway.ReadOnlyError())
+}
+
+// ChangeRecords implements policy.RecordStore. It always fails, because a gateway cannot change records.
+func (p gatewayPolicies) ChangeRecords(_ []policy.RecordChange, done func(policy.RecordResult, error)) {
+	done(policy.RecordResult{}, p.gateway.ReadOnlyError())
+}
+
+// SetGrant implements policy.RecordStore. It always fails, because a gateway cannot change grants.
+func (p gatewayPolicies) SetGrant(_ policy.Grant, done func(previous int64, err error)) {
+	done(0, p.gateway.ReadOnlyError())
+}
+
+// ChangeList implements ops.Policies. It always fails, because a gateway cannot change policies.
+func (p gatewayPolicies) ChangeList(_ []policy.Change, done func(error)) {
+	done(p.gateway.ReadOnlyError())
+}
+
+// gatewayAdapter adapts cluster.Gateway to commands.Cluster.
+type gatewayAdapter struct {
+	gateway *cluster.Gateway
+	name    string
+}
+
+// Nodes implements commands.Cluster. It returns the cluster's members, each with the number of
+// slots that it owns.
+func (g gatewayAdapter) Nodes() []commands.NodeInfo {
+	return nodeInfos(g.gateway.Members(), g.gateway.Owned)
+}
+
+// Change implements commands.Cluster. It always fails, because a gateway cannot change the
+// cluster's members.
+func (g gatewayAdapter) Change(_ commands.NodeChange, _ string, done func(error)) {
+	done(g.gateway.ReadOnlyError())
+}
+
+// Slots implements commands.Cluster. It returns the slot ranges and their owners, as far as the
+// gateway knows them.
+func (g gatewayAdapter) Slots() []commands.SlotRange { return slotRanges(g.gateway.Slots()) }
+
+// Move implements commands.Cluster. It always fails, because a gateway cannot change the owners of
+// slots.
+func (g gatewayAdapter) Move(_, _ uint16, _ string, done func(error)) {
+	done(g.gateway.ReadOnlyError())
+}
+
+// Rebalance implements commands.Cluster. It always fails, because a gateway cannot turn the
+// automatic distribution of slots on or off.
+func (g gatewayAdapter) Rebalance(_ bool, done func(error)) { done(g.gateway.ReadOnlyError()) }
+
+// Status implements commands.Cluster. It returns the gateway's fields of RL.CLUSTER.STATUS in
+// display order.
+func (g gatewayAdapter) Status() []commands.Field {
+	s, view := gatewaySnapshot(g.gateway), g.gateway.View()
+	state, ready := "ok", "yes"
+	_, alive := s.CountMembers(false)
+	if g.gateway.Follows() == "" {
+		state = "no member"
+	}
+	if err := g.gateway.Ready(); err != nil {
+		state, ready = "starting", err.Error()
+	}
+	return []commands.Field{
+		{Name: "mode", Value: s.Mode},
+		{Name: "state", Value: state},
+		{Name: "ready", Value: ready},
+		{Name: "cluster", Value: s.ID},
+		{Name: "node", Value: g.name},
+		{Name: "id", Value: g.gateway.ID()},
+		{Name: "follows", Value: g.gateway.Follows()},
+		{Name: "leader", Value: s.Leader},
+		{Name: "members", Value: strconv.Itoa(len(s.Members))},
+		{Name: "members_alive", Value: strconv.FormatInt(alive, 10)},
+		{Name: "sharers", Value: strconv.Itoa(g.gateway.Sharers())},
+		{Name: "applied", Value: strconv.FormatUint(view.Index, 10)},
+		{Name: "policies", Value: strconv.Itoa(view.Policies.Len())},
+	}
 }

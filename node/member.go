@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+
 	"net"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/rlserver/rlserver/cluster/slotstore"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/internal/base/cpucache"
 	"github.com/rlserver/rlserver/internal/base/disktime"
 	"github.com/rlserver/rlserver/internal/base/polled"
 	"github.com/rlserver/rlserver/node/config"
@@ -160,4 +162,31 @@ func (n *Node) adoptBus(nc net.Conn) polled.Socket {
 		return nil
 	}
 	return n.sockets.Adopt(nc)
+}
+
+// memberBuckets is the decide.Preloader of a cluster member. It does not preload
+// the buckets of keys that other nodes own.
+type memberBuckets struct {
+	*state.Store
+	member *cluster.Node
+}
+
+// Expect implements decide.Preloader. It loads the buckets of upcoming commands into the CPU cache,
+// but only for keys that this node owns. Checking the owner also brings each slot's ownership
+// record into that cache before the command needs it.
+func (b memberBuckets) Expect(keys [][]byte) {
+	var slots [cpucache.Batch]uint16
+	keys = keys[:min(len(keys), len(slots))]
+	for i, key := range keys { // apart from the next loop, so that the cache misses of that one overlap
+		slots[i] = state.Slot(key)
+	}
+	var own [cpucache.Batch][]byte
+	n := 0
+	for i, key := range keys {
+		if _, serves := b.member.Serve(slots[i]); serves {
+			own[n] = key
+			n++
+		}
+	}
+	b.Store.Expect(own[:n])
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/admin"
+	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/node/config"
@@ -215,4 +217,148 @@ func (c *reasonCounts) counts() []admin.Count {
 	}
 	slices.SortFunc(counts, func(a, b admin.Count) int { return strings.Compare(a.Name, b.Name) })
 	return counts
+}
+
+// addProxyStats adds the counters of --http-addr and --grpc-addr to s.
+func (ns *nodeStats) addProxyStats(s *admin.Snapshot) {
+	proxies := &ns.node.proxies
+	for _, port := range proxies.ports() {
+		s.Proxies.AuthFailures = append(s.Proxies.AuthFailures, admin.Count{Name: port.flag(), N: port.authFailures.Load()})
+		s.Proxies.Abandoned = append(s.Proxies.Abandoned, admin.Count{Name: port.flag(), N: port.intake.Abandoned()})
+		s.HandshakeFailures = append(s.HandshakeFailures, admin.Count{Name: port.flag(), N: port.handshakeFailures.Load()})
+	}
+	s.Proxies.Replies = ns.replies.counts()
+	if proxies.envoy != nil {
+		for _, c := range proxies.envoy.Answers() {
+			s.Proxies.Envoy = append(s.Proxies.Envoy, admin.EnvoyCount(c))
+		}
+	}
+}
+
+// timedOutRequests returns the number of requests whose callers have run into their timeouts.
+func (n *Node) timedOutRequests() (sum uint64) {
+	for _, port := range n.proxies.ports() {
+		sum += port.intake.TimedOut()
+	}
+	return sum
+}
+
+// replyCounts counts HTTP and gRPC replies. The zero value is ready to use.
+type replyCounts struct {
+	mu sync.Mutex
+	n  map[replyKind]uint64
+}
+
+type replyKind struct {
+	route  string
+	status int
+}
+
+func (c *replyCounts) add(route string, status int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.n == nil {
+		c.n = map[replyKind]uint64{}
+	}
+	c.n[replyKind{route, status}]++
+}
+
+// total returns the number of a route's replies.
+func (c *replyCounts) total(route string) (sum uint64) {
+	for _, count := range c.counts() {
+		if count.Route == route {
+			sum += count.N
+		}
+	}
+	return sum
+}
+
+func (c *replyCounts) counts() (all []admin.ReplyCount) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for kind, n := range c.n {
+		all = append(all, admin.ReplyCount{Route: kind.route, Status: kind.status, N: n})
+	}
+	return all
+}
+
+// clusterSnapshot describes a member's cluster for the admin server.
+func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
+	s := n.Standing()
+	c := admin.Cluster{
+		Mode: mode, ID: s.Cluster, Leader: s.Leader, Applied: s.Applied,
+		Rebalance: string(s.Rebalance), ToMove: int64(s.ToMove), Difference: n.Difference(), Verdicts: n.Verdicts(),
+	}
+	for _, m := range n.Members() {
+		member := adminMember(m, n.Owned(m.ID))
+		member.This, member.Lease = m.ID == n.ID(), leaseInfo(n.LeaseOf(m.ID), m.Alive)
+		c.Leads = c.Leads || member.This && m.Leads
+		c.Members = append(c.Members, member)
+	}
+	if n.BusAddr() != "" {
+		c.Slots, c.Lapses, c.Drift = adminSlotRanges(n.Slots()), n.Lease().Lapses, n.ClockDrift()
+		c.Unfollowed = int64(n.Unfollowed())
+		for _, t := range n.Transfers() {
+			c.Moves = append(c.Moves, admin.Move{From: t.From, To: t.To, Slots: int64(t.Slots)})
+		}
+	}
+	for _, f := range n.Followers() {
+		c.Followers = append(c.Followers, admin.Follower{Node: f.Node, Lag: f.Lag.Seconds()})
+	}
+	c.Sent = n.SentToReplicas()
+	losses := n.Losses()
+	c.TakenOver, c.Forgotten, c.LostUnits = losses.TakenOver, losses.Forgotten, losses.Units
+	return c
+}
+
+// gatewaySnapshot describes a gateway's cluster for the admin server.
+func gatewaySnapshot(g *cluster.Gateway) admin.Cluster {
+	view := g.View()
+	c := admin.Cluster{Mode: "gateway", ID: view.Cluster, Applied: view.Index, Verdicts: g.Verdicts()}
+	for _, m := range g.Members() {
+		if m.Leads {
+			c.Leader = m.Name
+		}
+		c.Members = append(c.Members, adminMember(m, g.Owned(m.ID)))
+	}
+	c.Slots = adminSlotRanges(g.Slots())
+	return c
+}
+
+func adminMember(m cluster.Member, slots int) admin.Member {
+	return admin.Member{
+		Name: cmp.Or(m.Name, m.ID), Addr: m.Addr, Leads: m.Leads, Votes: m.Votes,
+		Alive: m.Alive, Late: m.Late, Slow: m.Slow, Drains: m.Draining(), Slots: int64(slots),
+	}
+}
+
+func leaseInfo(l cluster.LeaseInfo, known bool) admin.Lease {
+	return admin.Lease{Known: known, Held: l.Held, Sole: l.Sole, Least: l.Least.Seconds()}
+}
+
+func adminSlotRanges(all []cluster.SlotRange) (ranges []admin.SlotRange) {
+	for _, r := range all {
+		ranges = append(ranges, admin.SlotRange{First: r.First, Last: r.Last, Owner: r.Owner.Name})
+	}
+	return ranges
+}
+
+// handoverStats counts, for the metrics, the planned transfers of slots from this node to others.
+type handoverStats struct {
+	waited        admin.Latency
+	slots, failed atomic.Uint64
+}
+
+// observe implements cluster.Config.Moved. It records one handover: how many slots went to the new
+// owner (0 on failure), and how long their requests had to wait.
+func (h *handoverStats) observe(slots int, waited time.Duration) {
+	h.waited.Observe(0, waited.Nanoseconds(), 1)
+	h.slots.Add(uint64(slots))
+	if slots == 0 {
+		h.failed.Add(1)
+	}
+}
+
+func (h *handoverStats) metrics() admin.Handovers {
+	return admin.Handovers{Waited: h.waited.Histogram(), Slots: h.slots.Load(), Failed: h.failed.Load()}
 }

@@ -3,10 +3,13 @@ package config
 import (
 	"errors"
 	"fmt"
+	"net"
+	"net/url"
 	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/ops/acl"
+	"github.com/rlserver/rlserver/proxy/token"
 	"github.com/rlserver/rlserver/resp"
 )
 
@@ -196,4 +199,67 @@ func (c *Config) checkTLS() (errs []error) {
 	}
 	c.certs = certs
 	return errs
+}
+
+// splitList returns the non-empty items of a comma-separated list.
+func splitList(list string) (all []string) {
+	for a := range strings.SplitSeq(list, ",") {
+		if a = strings.TrimSpace(a); a != "" {
+			all = append(all, a)
+		}
+	}
+	return all
+}
+
+// hostOf returns the host of a host:port, and reports whether the address is valid. An empty port
+// is invalid, because a listener would then get a random port from the operating system.
+func hostOf(addr string) (host string, ok bool) {
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil || port == "" || strings.ContainsAny(host, " \t/") {
+		return "", false
+	}
+	_, err = net.LookupPort("tcp", port)
+	return host, err == nil
+}
+
+// IsLoopback reports whether only this machine can reach host.
+func IsLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
+
+// isWildcard reports whether addr means all addresses of this machine.
+func isWildcard(addr string) bool {
+	host, _, err := net.SplitHostPort(addr)
+	return err == nil && (host == "" || net.ParseIP(host).IsUnspecified())
+}
+
+// Tokens holds --jwks, --jwt-issuer and --jwt-audience.
+type Tokens struct{ Keys, Issuer, Audience string }
+
+// Audiences returns the names in --jwt-audience.
+func (t Tokens) Audiences() []string { return splitList(t.Audience) }
+
+// Check refuses settings that do not fit together. It reads no file.
+func (t Tokens) Check() error {
+	if t == (Tokens{}) {
+		return nil
+	}
+	if t.Keys == "" || t.Issuer == "" || len(t.Audiences()) == 0 {
+		return fmt.Errorf("--jwks, --jwt-issuer and --jwt-audience are needed together, got %q, %q and %q",
+			t.Keys, t.Issuer, t.Audience)
+	}
+	address, err := url.Parse(t.Keys)
+	isURL := err == nil && token.IsURL(t.Keys) && address.Host != ""
+	if strings.Contains(t.Keys, "://") && !isURL {
+		return fmt.Errorf("--jwks must be a file, or a URL that begins with https:// or http://, got %q", t.Keys)
+	}
+	return nil
+}
+
+func (c *Config) checkTokens() error {
+	if err := c.Tokens.Check(); err != nil || c.Tokens.Keys == "" || token.IsURL(c.Tokens.Keys) {
+		return err
+	}
+	if err := token.CheckFile(c.Tokens.Keys); err != nil {
+		return fmt.Errorf("--jwks: %w", err)
+	}
+	return nil
 }

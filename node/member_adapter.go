@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/rlserver/rlserver/admin"
 	"github.com/rlserver/rlserver/cluster"
+	"github.com/rlserver/rlserver/cluster/slotstore"
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/internal/base/disktime"
 	"github.com/rlserver/rlserver/ops"
 	"github.com/rlserver/rlserver/report/activity"
 	"github.com/rlserver/rlserver/state"
@@ -111,5 +114,79 @@ func nodeChanges(c commands.Cluster) map[string]ops.NodeChange {
 		"drain":   with(commands.NodeDrain),
 		"undrain": with(commands.NodeUndrain),
 		"remove":  with(commands.NodeRemove),
+	}
+}
+
+// standaloneOwnership is decide.Standalone for a node whose buckets come from the disk.
+type standaloneOwnership struct {
+	decide.Standalone
+
+	slots *slotstore.Store
+}
+
+// Serve implements decide.Ownership. During the start, it waits until the slot is loaded.
+func (o standaloneOwnership) Serve(slot uint16) (version uint64, ok bool) {
+	o.slots.Load(slot)
+	return o.Standalone.Serve(slot)
+}
+
+// clusterOwnership implements decide.Ownership for a member, which owns the slots that the
+// cluster has assigned to it.
+type clusterOwnership struct{ *cluster.Node }
+
+// Owner implements decide.Ownership. It returns the name of the member that owns slot.
+func (o clusterOwnership) Owner(slot uint16) string { return o.Node.Owner(slot).Name }
+
+// gatewayOwnership implements decide.Ownership for a gateway, which owns no slot.
+type gatewayOwnership struct{ *cluster.Gateway }
+
+// MayAnswer implements decide.Ownership. It returns false, because a gateway owns no slots.
+func (gatewayOwnership) MayAnswer() bool { return false }
+
+// Holds implements decide.Ownership. It returns false, because a gateway owns no slots.
+func (gatewayOwnership) Holds(uint16, uint64) bool { return false }
+
+// Owner implements decide.Ownership. It returns the name of the member that owns slot.
+func (o gatewayOwnership) Owner(slot uint16) string { return o.Gateway.Owner(slot).Name }
+
+// diskAdapter adapts a Persister to commands.Persistence.
+type diskAdapter struct {
+	*slotstore.Persister
+
+	sync string // the value of --sync
+}
+
+// Saved implements commands.Persistence. It returns the statistics of journal and snapshot writes.
+func (d diskAdapter) Saved() commands.SaveInfo {
+	s := d.Stats()
+	info := commands.SaveInfo{
+		Sync: d.sync, Records: s.JournalRecords, Bytes: s.JournalBytes,
+		Saves: s.Saves, Failures: s.Failures, Damaged: s.Corrupt,
+		LastSave: s.LastSave, LastSaveFail: s.SaveErr != nil, SinceLast: s.RecordsSinceSave,
+	}
+	if s.JournalErr != nil {
+		info.Stopped = s.JournalErr.Error()
+	}
+	return info
+}
+
+// syncsOf returns a function that reports the longer waits of the journal and the Raft log, which may be on two disks.
+func syncsOf(journal *slotstore.Persister, raftLog *disktime.Timer) func() activity.Syncs {
+	return func() activity.Syncs {
+		s := journal.Syncs()
+		s.Usual = max(s.Usual, raftLog.Usual())
+		s.Waiting = max(s.Waiting, raftLog.Waiting())
+		return s
+	}
+}
+
+// diskMetrics describes the disk for the admin server.
+func diskMetrics(p *slotstore.Persister) admin.Disk {
+	s := p.Stats()
+	return admin.Disk{
+		Loading:        p.Loading() != nil,
+		Stopped:        s.Stopped,
+		WrittenBuckets: uint64(s.JournalRecords), WrittenBytes: uint64(s.JournalBytes),
+		Syncs: uint64(s.Syncs), Saves: uint64(s.Saves), Failures: uint64(s.Failures), Damaged: uint64(s.Corrupt),
 	}
 }
