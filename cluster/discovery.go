@@ -222,3 +222,46 @@ func (n *Node) nameOf(id string) string {
 	}
 	return id
 }
+
+// mayReplace reports whether this node asks to replace a member that has its name. Only a node that
+// started with an empty directory does, and only until it has registered. So a replaced node never
+// replaces its successor.
+func (j *joiner) mayReplace() bool {
+	return j.n.cfg.AutoReplace && !j.n.hadCluster && j.n.raft.Epoch() == 0
+}
+
+// If all nodes in --peers lose their directories, they look like a new cluster to each other. With
+// Config.AutoReplace, the remaining members therefore call those addresses while any member is
+// missing, and the nodes in --peers wait for such a call before they bootstrap.
+
+// bootstrapWait is how long the nodes in --peers wait for a call from an existing cluster. Members
+// call at least every two seconds (settledEvery plus statusTimeout).
+const bootstrapWait = 3 * time.Second
+
+// memberCall records a status call from a member of a cluster to a node that has none.
+type memberCall struct {
+	addr string // the member's bus address
+	at   time.Time
+}
+
+// missesMember reports whether any member has not responded recently.
+func (j *joiner) missesMember() bool {
+	return slices.ContainsFunc(j.n.raft.View().Members(), func(m raftfsm.Member) bool { return !j.n.Alive(m.ID) })
+}
+
+// mayBootstrap reports whether all nodes in --peers have been without a cluster for bootstrapWait,
+// and no member of a cluster has called in that time. Call it while they all report no cluster.
+func (j *joiner) mayBootstrap() bool {
+	n := j.n
+	if !n.cfg.AutoReplace {
+		return true
+	}
+	if j.peersEmptySince.IsZero() {
+		j.peersEmptySince = n.now()
+	}
+	quiet := n.now().Sub(j.peersEmptySince)
+	if call := j.calledBy.Load(); call != nil {
+		quiet = min(quiet, n.now().Sub(call.at))
+	}
+	return quiet >= n.scaled(bootstrapWait)
+}

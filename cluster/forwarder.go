@@ -50,6 +50,9 @@ type forwarder struct {
 	stop context.CancelFunc
 }
 
+// ID returns the node's ID of 40 hex digits. A member keeps it for good, and a gateway chooses one at each start.
+func (n *forwarder) ID() string { return n.log.ID() }
+
 // spawn runs task on a goroutine that Close waits for. After Close, the task still
 // runs, because it must fail its requests.
 func (n *forwarder) spawn(task func()) {

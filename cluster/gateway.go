@@ -88,7 +88,7 @@ func OpenGateway(cfg GatewayConfig) (*Gateway, error) {
 	g.cfg.Clock = cmp.Or(cfg.Clock, date.NewClock(cfg.Now, nil))
 	g.forwarder = forwarder{
 		log: g.follower, bus: gatewayBus, gateway: true, peers: map[string]*peer{}, multiplier: cfg.Multiplier,
-		now: func() time.Time { return time.Unix(0, cfg.Boottime()) }, timeout: cfg.ForwardTimeout,
+		now: monotonic(cfg.Boottime), timeout: cfg.ForwardTimeout,
 	}
 	g.measured.Store(&fitness.Report{})
 	g.verdicts.know = g.knowledge
@@ -252,9 +252,6 @@ func (g *Gateway) Ready() error {
 
 // View returns the latest Raft state that the gateway has received.
 func (g *Gateway) View() *raftfsm.View { return g.follower.View() }
-
-// ID returns the gateway's ID: 40 hex digits, chosen at random on each start.
-func (g *Gateway) ID() string { return g.follower.ID() }
 
 // Follows returns the name of the member from which the gateway receives the Raft log, or "" if
 // there is none.

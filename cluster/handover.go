@@ -31,19 +31,33 @@ const (
 // a lease.Copy, and the reply is a lease.Receipt.
 const callCopy byte = 1
 
+// handovers sends slots to other members, one batch at a time, and receives theirs.
+type handovers struct {
+	n       *Node
+	times   lease.HandoverConfig
+	running chan struct{} // semaphore for the one outgoing handover
+}
+
+func newHandovers(n *Node) *handovers {
+	c, m := lease.DefaultHandoverConfig(), int64(n.cfg.Multiplier)
+	times := lease.HandoverConfig{Settle: c.Settle * m, Copy: c.Copy * m, Again: c.Again * m}
+	return &handovers{n: n, times: times, running: make(chan struct{}, 1)}
+}
+
 // handOver moves slots from this node to another member. If it fails, this node serves the slots
-// again. Only one handover runs at a time.
-func (n *Node) handOver(l *leaseLoop, to raftfsm.Member, slots []raftfsm.SlotVersion) error {
-	l.moving <- struct{}{}
-	defer func() { <-l.moving }()
-	begun := n.cfg.Now()
+// again. The node must have registered.
+func (o *handovers) handOver(to raftfsm.Member, slots []raftfsm.SlotVersion) error {
+	n := o.n
+	o.running <- struct{}{}
+	defer func() { <-o.running }()
+	l, begun := n.leases.Load(), n.cfg.Now()
 	for _, s := range slots {
 		// After a restart, a slot must not move until newer data has been fetched from its replica.
 		if l.marks[s.Slot].ready.Load() != s.Version {
 			return fmt.Errorf("the buckets of slot %d are not ready yet", s.Slot)
 		}
 	}
-	h := lease.NewHandover(n.handoverConfig(), l.cfg.Self, l.current.Load().lease.Epoch, lease.NodeID(to.ID), leaseSlots(slots))
+	h := lease.NewHandover(o.times, l.cfg.Self, l.current.Load().lease.Epoch, lease.NodeID(to.ID), slots)
 	var failed error
 	for n.ctx.Err() == nil {
 		view := l.current.Load().view
@@ -54,18 +68,18 @@ func (n *Node) handOver(l *leaseLoop, to raftfsm.Member, slots []raftfsm.SlotVer
 			l.close(h.Slots)
 		case lease.ActCopy:
 			l.freeze(h.Slots)
-			receipt, notSent, err := n.sendCopy(h, slots)
+			receipt, notSent, err := o.sendCopy(h, slots)
 			failed = errors.Join(failed, err)
 			h.Copied(n.cfg.Boottime(), receipt, notSent)
 		case lease.ActMove:
-			err := n.proposeMove(raftfsm.Move{
+			err := o.proposeMove(raftfsm.Move{
 				From: n.raft.ID(), FromEpoch: h.Epoch(), To: to.ID, ToEpoch: h.Receipt().Epoch, Slots: slots,
 			})
 			failed = errors.Join(failed, err)
 			h.Proposed(n.cfg.Boottime(), err == nil)
 		case lease.ActAbort:
-			err := n.proposeMove(raftfsm.AbortMove{
-				From: n.raft.ID(), FromEpoch: view.Epoch(l.cfg.Self), Slots: logSlots(h.Left(view)),
+			err := o.proposeMove(raftfsm.AbortMove{
+				From: n.raft.ID(), FromEpoch: view.Epoch(l.cfg.Self), Slots: h.Left(view),
 			})
 			h.Proposed(n.cfg.Boottime(), err == nil)
 		case lease.ActOpen:
@@ -89,54 +103,32 @@ func (n *Node) handOver(l *leaseLoop, to raftfsm.Member, slots []raftfsm.SlotVer
 	return n.ctx.Err()
 }
 
-func (n *Node) handoverConfig() lease.HandoverConfig {
-	c, m := lease.DefaultHandoverConfig(), int64(n.cfg.Multiplier)
-	return lease.HandoverConfig{Settle: c.Settle * m, Copy: c.Copy * m, Again: c.Again * m}
-}
-
-func leaseSlots(all []raftfsm.SlotVersion) []lease.SlotVersion {
-	out := make([]lease.SlotVersion, len(all))
-	for i, s := range all {
-		out[i] = lease.SlotVersion(s)
-	}
-	return out
-}
-
-func logSlots(all []lease.SlotVersion) []raftfsm.SlotVersion {
-	out := make([]raftfsm.SlotVersion, len(all))
-	for i, s := range all {
-		out[i] = raftfsm.SlotVersion(s)
-	}
-	return out
-}
-
 // proposeMove commits a handover command to the Raft log. It waits no longer than the blocked
 // requests do (handoverWait).
-func (n *Node) proposeMove(c raftfsm.Command) error {
-	ctx, cancel := context.WithTimeout(n.ctx, n.scaled(handoverWait))
+func (o *handovers) proposeMove(c raftfsm.Command) error {
+	ctx, cancel := context.WithTimeout(o.n.ctx, o.n.scaled(handoverWait))
 	defer cancel()
-	return n.propose(ctx, c)
+	return o.n.propose(ctx, c)
 }
 
 // sendCopy sends the slots' buckets to the new owner. notSent is true if the data certainly did not
 // leave this node.
-func (n *Node) sendCopy(h *lease.Handover, slots []raftfsm.SlotVersion) (r *lease.Receipt, notSent bool, err error) {
-	counts, err := n.cfg.Copy(slots)
+func (o *handovers) sendCopy(h *lease.Handover, slots []raftfsm.SlotVersion) (r *lease.Receipt, notSent bool, err error) {
+	counts, err := o.n.cfg.Copy(slots)
 	if err != nil {
 		return nil, true, err
 	}
-	p, err := n.peer(string(h.To))
+	p, err := o.n.peer(string(h.To))
 	if err != nil {
 		return nil, true, err
 	}
 	c := lease.Copy{Epoch: h.Epoch(), Digest: digest(counts), Slots: h.Slots, Counts: counts}
 	h.Copying(c.Digest)
-	ctx, cancel := context.WithTimeout(n.ctx, time.Duration(n.handoverConfig().Copy))
+	ctx, cancel := context.WithTimeout(o.n.ctx, time.Duration(o.times.Copy))
 	defer cancel()
 	answer, err := p.stream.Call(ctx, callCopy, lease.Encode(nil, c))
 	if err != nil {
-		var refused *bus.CallRefusedError
-		return nil, errors.Is(err, bus.ErrNotDone) && !errors.As(err, &refused), err
+		return nil, errors.Is(err, bus.ErrNotDone) && !bus.CallRefused(err), err
 	}
 	m, err := lease.Decode(answer)
 	receipt, ok := m.(lease.Receipt)
@@ -150,22 +142,23 @@ func digest(counts []byte) uint64 { return crc64.Checksum(counts, crc64.MakeTabl
 
 // receiveCopy handles the buckets of an incoming handover. It uses a new goroutine, because storing
 // them waits for the disk.
-func (n *Node) receiveCopy(from *bus.Conn, kind byte, payload []byte, reply bus.Reply) {
+func (o *handovers) receiveCopy(from *bus.Conn, payload []byte, reply bus.Reply) {
 	m, err := lease.Decode(bytes.Clone(payload))
 	c, ok := m.(lease.Copy)
-	if err != nil || !ok || kind != callCopy || n.cfg.Receive == nil {
+	if err != nil || !ok || o.n.cfg.Receive == nil {
 		reply.Refuse("cannot decode the handover data: upgrade this node")
 		return
 	}
-	n.handleAsync(from, kind, reply, func() {
-		r, err := n.storeCopy(lease.NodeID(from.Peer().Node), &c)
+	o.n.handleAsync(from, callCopy, reply, func() {
+		r, err := o.storeCopy(lease.NodeID(from.Peer().Node), &c)
 		sendOrRefuse(reply, lease.Encode(nil, r), err)
 	})
 }
 
 // storeCopy validates and stores the buckets of an incoming handover. It returns the receipt only
 // after they are on disk.
-func (n *Node) storeCopy(from lease.NodeID, c *lease.Copy) (r lease.Receipt, err error) {
+func (o *handovers) storeCopy(from lease.NodeID, c *lease.Copy) (r lease.Receipt, err error) {
+	n := o.n
 	for _, s := range c.Slots {
 		if s.Slot >= slots {
 			return r, fmt.Errorf("slot %d does not exist", s.Slot)
@@ -189,7 +182,7 @@ func (n *Node) storeCopy(from lease.NodeID, c *lease.Copy) (r lease.Receipt, err
 		return r, errors.New("the handover data has a wrong checksum")
 	}
 	r = lease.Receipt{Epoch: n.raft.Epoch(), Digest: c.Digest}
-	if err := n.cfg.Receive(c.Counts, c.Epoch, logSlots(c.Slots)); err != nil {
+	if err := n.cfg.Receive(c.Counts, c.Epoch, c.Slots); err != nil {
 		return r, err
 	}
 	if l := n.leases.Load(); l != nil {
@@ -255,4 +248,16 @@ func (n *Node) Moves(slot uint16) bool {
 		return true // the Raft log has a new slot version that the lease loop has not seen yet
 	}
 	return s.self != 0 && owner == s.self && (l.marks[slot].closed.Load() == version || l.marks[slot].ready.Load() != version)
+}
+
+// limitBySize returns the longest prefix of the slots that fits into moveBytes, but at least one
+// slot.
+func (o *handovers) limitBySize(all []raftfsm.SlotVersion) []raftfsm.SlotVersion {
+	left := int64(moveBytes)
+	for i, s := range all {
+		if left -= o.n.cfg.Weigh(s.Slot); left < 0 && i > 0 {
+			return all[:i]
+		}
+	}
+	return all
 }

@@ -48,14 +48,13 @@ func TestManualMoveTimesOut(t *testing.T) {
 		all, startAll := newPeers(t)
 		all[0].moves = true
 		startAll()
-		l := all[0].leases.Load()
 		eventually(t, "every slot to be served", func() bool { return servedSlots(t, all) == raftfsm.Slots })
-		l.moving <- struct{}{}
-		defer func() { <-l.moving }()
+		all[0].handovers.running <- struct{}{}
+		defer func() { <-all[0].handovers.running }()
 		_, batch, _ := nextManualBatch(all[0].raft.View(), slotOf(all[0]), slotOf(all[0]), all[1].ID())
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
-		if err := all[0].requestMove(ctx, all[0].ID(), moveRequest{all[1].ID(), batch}); !errors.Is(err, context.DeadlineExceeded) {
+		if err := all[0].manual.requestMove(ctx, all[0].ID(), moveRequest{all[1].ID(), batch}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%v", err)
 		}
 	})
@@ -75,7 +74,7 @@ func TestNoRedirectLoopDuringHandover(t *testing.T) {
 		eventually(t, "clients to be sent to the owner", func() bool { return to.Redirect(slot) == "n1.example:7379" })
 		version := from.Owner(slot).Version
 		moving := []lease.SlotVersion{{Slot: slot, Version: version}}
-		if _, err := to.storeCopy(lease.NodeID(from.ID()), &lease.Copy{Epoch: from.raft.Epoch(), Digest: digest(nil), Slots: moving}); err != nil {
+		if _, err := to.handovers.storeCopy(lease.NodeID(from.ID()), &lease.Copy{Epoch: from.raft.Epoch(), Digest: digest(nil), Slots: moving}); err != nil {
 			t.Fatal(err)
 		}
 		if got := to.Redirect(slot); got != "" {
@@ -84,7 +83,7 @@ func TestNoRedirectLoopDuringHandover(t *testing.T) {
 		if got := all[2].Redirect(slot); got != "n1.example:7379" {
 			t.Errorf("the third node sends clients to %q", got)
 		}
-		err := from.proposeMove(raftfsm.AbortMove{From: from.ID(), FromEpoch: from.raft.Epoch(), Slots: logSlots(moving)})
+		err := from.handovers.proposeMove(raftfsm.AbortMove{From: from.ID(), FromEpoch: from.raft.Epoch(), Slots: moving})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -34,7 +34,6 @@ type leaseLoop struct {
 	marks        [slots]slotMarks
 	slotsChanged chan struct{}            // wakes prepare after slot owners have changed
 	moved        [slots]background.Signal // wakes the requests that wait for a slot's handover
-	moving       chan struct{}            // semaphore for the one running handover
 	lapses       atomic.Uint64            // how often the lease expired unintentionally
 	stopped      atomic.Bool              // the node gives up its lease, because it stops or is damaged
 	margins      *margins
@@ -83,7 +82,6 @@ const maxTakeOvers = 16
 func newLeaseLoop(n *Node) *leaseLoop {
 	l := &leaseLoop{n: n, cfg: n.leaseConfig(), inbox: make(chan leaseMessage, inboxSize), slotsChanged: make(chan struct{}, 1), margins: newMargins()}
 	l.notifier.observer = n.cfg.Serving
-	l.moving = make(chan struct{}, 1)
 	l.slotsChanged <- struct{}{}
 	l.node = lease.New(l.cfg, n.raft.Nonce(), n.cfg.Boottime())
 	l.current.Store(l.withLatestView(leaseState{}))
@@ -392,9 +390,8 @@ func (l *leaseLoop) register(r lease.Register) {
 	ctx, cancel := context.WithTimeout(l.n.ctx, l.n.scaled(serveTimeout))
 	defer cancel()
 	err := l.n.raft.Register(ctx, r.Nonce.Count, uint64(r.Lease))
-	var refused *raftfsm.RefusedError
 	switch {
-	case errors.As(err, &refused):
+	case raftfsm.Refused(err):
 		l.n.fail(err)
 	case err == nil:
 		l.n.cfg.Log.Info("registered again", "epoch", l.n.raft.Epoch())

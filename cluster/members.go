@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/rlserver/rlserver/cluster/lease"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/policy/history"
@@ -55,7 +56,7 @@ func (n *Node) Standing() activity.Standing { return n.standingIn(n.raft.View())
 func (n *Node) standingIn(view *raftfsm.View) activity.Standing {
 	s := activity.Standing{
 		Cluster: view.Cluster, Leader: n.nameOf(n.raft.Leader()), Applied: view.Index,
-		ToMove: int(n.manualMoves.Load()),
+		ToMove: int(n.manual.left.Load()),
 	}
 	for _, t := range planRebalance(view, nil) {
 		s.ToMove += t.count
@@ -280,4 +281,38 @@ func (p Policies) propose(c raftfsm.Command, done func(raftfsm.Result, error)) {
 		}
 		done(p.n.proposeAs(ctx, p.origin, c))
 	}, func(err error) { done(raftfsm.Result{}, err) })
+}
+
+// SetDrain starts or stops moving all slots away from the named member. It calls done once, when
+// the setting is committed; the slots move later.
+func (n *Node) SetDrain(name string, drains bool, done func(error)) {
+	n.change(done, func(ctx context.Context) error {
+		m, ok := n.raft.View().Named(name)
+		if !ok {
+			return noSuchMember(name)
+		}
+		if m.Slow && !drains {
+			if err := n.propose(ctx, raftfsm.SetSlow{ID: m.ID}); err != nil {
+				return err
+			}
+		}
+		return n.propose(ctx, raftfsm.NodeDrain{ID: m.ID, Drains: drains, Leaves: m.Leaves})
+	})
+}
+
+// ForceWithdraw reassigns a member's slots without proof that its lease has expired. The operator
+// must make sure that the member is not running.
+func (n *Node) ForceWithdraw(name string, done func(error)) {
+	n.change(done, func(ctx context.Context) error {
+		m, ok := n.raft.View().Named(name)
+		l := n.leases.Load()
+		if !ok || l == nil {
+			return noSuchMember(name)
+		}
+		if m.ID == n.raft.ID() {
+			return &raftfsm.RefusedError{Reason: "this node is still running: stop it and send the command to another node"}
+		}
+		targets := l.takeoverTargets(lease.NodeID(m.ID))
+		return n.propose(ctx, raftfsm.TakeOver{Node: m.ID, Epoch: m.Epoch, Targets: targets, Forced: true})
+	})
 }

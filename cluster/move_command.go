@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/background"
@@ -40,6 +41,12 @@ type moveRequest struct {
 	Slots []raftfsm.SlotVersion `json:"slots"`
 }
 
+// manualMover runs the moves that this node was asked for, and its part in those of other members.
+type manualMover struct {
+	n    *Node
+	left atomic.Int64 // slots that running calls of Move still have to move
+}
+
 // Move hands the slots from first to last over to the named member. It calls done once, when the
 // member owns all of them or the move has failed.
 func (n *Node) Move(first, last uint16, name string, done func(error)) {
@@ -51,7 +58,7 @@ func (n *Node) Move(first, last uint16, name string, done func(error)) {
 		if n.bus == nil || !n.cfg.Shared {
 			return refusal("this node is standalone and owns all slots")
 		}
-		return n.moveRange(ctx, first, last, to)
+		return n.manual.moveRange(ctx, first, last, to)
 	})
 }
 
@@ -60,27 +67,28 @@ func refusal(format string, args ...any) error {
 }
 
 // moveRange hands over batches until the member to owns the slots from first to last.
-func (n *Node) moveRange(ctx context.Context, first, last uint16, to raftfsm.Member) error {
+func (v *manualMover) moveRange(ctx context.Context, first, last uint16, to raftfsm.Member) error {
+	n := v.n
 	members := n.raft.View().Members() // as last seen with rebalancing suspended
-	if err := n.suspendRebalancing(ctx); err != nil {
+	if err := v.suspendRebalancing(ctx); err != nil {
 		return err
 	}
 	waiting := 0
-	defer func() { n.manualMoves.Add(-int64(waiting)) }()
+	defer func() { v.left.Add(-int64(waiting)) }()
 	progress := moveProgress{patience: n.scaled(manualMovePatience), changed: n.now()}
 	_, _, progress.left = nextManualBatch(n.raft.View(), first, last, to.ID)
 	for {
 		view, begun := n.raft.View(), n.now()
 		target, _ := view.Member(to.ID)
 		owner, batch, left := nextManualBatch(view, first, last, to.ID)
-		n.manualMoves.Add(int64(left - waiting))
+		v.left.Add(int64(left - waiting))
 		waiting = left
 		resumed := view.Balance == raftfsm.BalanceOn
 		memberChanged := !slices.Equal(members, view.Members())
 		var err error
 		switch {
 		case left == 0 && resumed && memberChanged && target.Takes(): // a takeover has brought the last slots
-			return n.suspendRebalancing(ctx)
+			return v.suspendRebalancing(ctx)
 		case left == 0:
 			return nil
 		case !target.Takes():
@@ -92,11 +100,11 @@ func (n *Node) moveRange(ctx context.Context, first, last uint16, to raftfsm.Mem
 		case resumed && !memberChanged:
 			return refusal("%d slots were not moved: another command turned rebalancing on", left)
 		case resumed:
-			err = n.suspendRebalancing(ctx)
+			err = v.suspendRebalancing(ctx)
 		}
 		if err == nil {
 			members = view.Members()
-			err = n.requestMove(ctx, owner, moveRequest{to.ID, batch})
+			err = v.requestMove(ctx, owner, moveRequest{to.ID, batch})
 		}
 		_, _, left = nextManualBatch(n.raft.View(), first, last, to.ID)
 		if !progress.record(left, begun, n.now()) {
@@ -108,9 +116,9 @@ func (n *Node) moveRange(ctx context.Context, first, last uint16, to raftfsm.Mem
 
 // suspendRebalancing stops rebalancing until the next change of a member, and waits until this node's
 // Raft view shows that.
-func (n *Node) suspendRebalancing(ctx context.Context) error {
-	r, err := n.raft.Propose(ctx, raftfsm.SetBalance{To: raftfsm.BalanceRests})
-	if err == nil && n.raft.View().Index < r.Index {
+func (v *manualMover) suspendRebalancing(ctx context.Context) error {
+	r, err := v.n.raft.Propose(ctx, raftfsm.SetBalance{To: raftfsm.BalanceRests})
+	if err == nil && v.n.raft.View().Index < r.Index {
 		return errLogLags
 	}
 	return err
@@ -162,11 +170,12 @@ func nextManualBatch(view *raftfsm.View, first, last uint16, to string) (owner s
 
 // requestMove asks an owner to hand over slots, and waits until the result is in this node's Raft
 // view.
-func (n *Node) requestMove(ctx context.Context, owner string, m moveRequest) error {
+func (v *manualMover) requestMove(ctx context.Context, owner string, m moveRequest) error {
+	n := v.n
 	ctx, cancel := context.WithTimeout(ctx, n.scaled(manualMoveTimeout))
 	defer cancel()
 	if owner == n.raft.ID() {
-		_, err := n.executeMove(ctx, m)
+		_, err := v.executeMove(ctx, m)
 		return err
 	}
 	p, err := n.peer(owner)
@@ -191,14 +200,14 @@ func (n *Node) requestMove(ctx context.Context, owner string, m moveRequest) err
 	return nil
 }
 
-func (n *Node) handleMove(payload []byte) ([]byte, error) {
+func (v *manualMover) handleMove(payload []byte) ([]byte, error) {
 	var m moveRequest
 	if err := json.Unmarshal(payload, &m); err != nil {
 		return nil, fmt.Errorf("cannot decode the request: %w", err)
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, n.scaled(manualMoveTimeout))
+	ctx, cancel := context.WithTimeout(v.n.ctx, v.n.scaled(manualMoveTimeout))
 	defer cancel()
-	index, err := n.executeMove(ctx, m)
+	index, err := v.executeMove(ctx, m)
 	if err != nil {
 		return nil, err
 	}
@@ -207,10 +216,11 @@ func (n *Node) handleMove(payload []byte) ([]byte, error) {
 
 // executeMove hands over one batch of the requested slots that this node still owns. A started
 // handover continues after ctx ends, because only a Raft log entry can finish or abort it.
-func (n *Node) executeMove(ctx context.Context, m moveRequest) (index uint64, err error) {
-	view, l := n.raft.View(), n.leases.Load()
+func (v *manualMover) executeMove(ctx context.Context, m moveRequest) (index uint64, err error) {
+	n := v.n
+	view := n.raft.View()
 	to, ok := view.Member(m.To)
-	if !ok || !to.Takes() || l == nil || n.cfg.Copy == nil {
+	if !ok || !to.Takes() || n.leases.Load() == nil || n.cfg.Copy == nil {
 		return 0, fmt.Errorf("slots cannot move from this node to %s now", to.Name)
 	}
 	if !n.MayAnswer() {
@@ -224,7 +234,7 @@ func (n *Node) executeMove(ctx context.Context, m moveRequest) (index uint64, er
 	}
 	if len(own) > 0 {
 		ended := make(chan error, 1)
-		n.spawn(func() { ended <- n.handOver(l, to, n.limitBySize(own)) })
+		n.spawn(func() { ended <- n.handovers.handOver(to, n.handovers.limitBySize(own)) })
 		select {
 		case err = <-ended:
 		case <-ctx.Done():

@@ -2,18 +2,13 @@ package cluster
 
 import (
 	"cmp"
-	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/cluster/bus"
-	"github.com/rlserver/rlserver/cluster/lease"
-	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/raftfsm"
-	"github.com/rlserver/rlserver/report/activity"
 )
 
 // Rebalancing gives an equal number of slots to each member that accepts slots.
@@ -27,14 +22,19 @@ const (
 	maxMoveBackoff = 4 * time.Second // longest retry interval after failed handovers
 )
 
-// moveLoop hands over this node's slots whenever the rebalance plan requires it.
-func (n *Node) moveLoop(l *leaseLoop) {
-	if n.cfg.Copy == nil {
-		return
-	}
+// rebalancer carries out this node's part of the rebalance plan. Only its own goroutine uses it.
+type rebalancer struct {
+	n *Node
+	// large has the size of each slot that was too big to send. Such a slot is skipped until it
+	// shrinks, because each attempt blocks requests.
+	large map[uint16]int64
+}
+
+// run hands over this node's slots whenever the rebalance plan requires it.
+func (r *rebalancer) run() {
+	n := r.n
 	var up []string
-	since, every, leaving := n.cfg.Now(), n.scaled(moveEvery), n.leaving
-	large := map[uint16]int64{}
+	since, every, leaving := n.cfg.Now(), n.scaled(moveEvery), n.departure.announced
 	for {
 		select {
 		case <-n.ctx.Done():
@@ -51,7 +51,7 @@ func (n *Node) moveLoop(l *leaseLoop) {
 		if self, _ := view.Member(n.raft.ID()); self.Takes() && n.cfg.Now().Sub(since) < n.scaled(moveAfter) {
 			continue
 		}
-		if n.moveAll(l, large) {
+		if r.moveAll() {
 			every = n.scaled(moveEvery)
 		} else {
 			// Retry failed handovers less often, because each one blocks the slots' requests.
@@ -64,28 +64,26 @@ func (n *Node) moveLoop(l *leaseLoop) {
 }
 
 // moveAll performs this node's planned handovers, and returns false if they should be retried
-// later. It skips members that refuse slots, so that one full node does not block the rest. large
-// records the size of slots that were too big to send. They are skipped until they shrink, because
-// each attempt blocks requests.
-func (n *Node) moveAll(l *leaseLoop, large map[uint16]int64) bool {
-	refused := n.unreachableHeirs()
+// later. It skips members that refuse slots, so that one full node does not block the rest.
+func (r *rebalancer) moveAll() bool {
+	n := r.n
+	refused := r.unreachableHeirs()
 	for n.ctx.Err() == nil {
-		to, slots := n.nextMove(n.raft.View(), refused, large)
+		to, slots := r.nextMove(n.raft.View(), refused)
 		if len(slots) == 0 {
 			break
 		}
-		err := n.handOver(l, to, slots)
+		err := n.handovers.handOver(to, slots)
 		if err == nil {
 			continue
 		}
 		n.cfg.Log.Warn("slots could not be moved; retrying", "to", to.Name, "slots", len(slots), "err", err)
-		var refusedErr *bus.CallRefusedError
 		switch {
 		case errors.Is(err, bus.ErrTooLong):
 			for _, s := range slots {
-				large[s.Slot] = n.cfg.Weigh(s.Slot)
+				r.large[s.Slot] = n.cfg.Weigh(s.Slot)
 			}
-		case errors.As(err, &refusedErr):
+		case bus.CallRefused(err):
 			refused[to.ID] = true
 		default:
 			return false
@@ -96,10 +94,10 @@ func (n *Node) moveAll(l *leaseLoop, large map[uint16]int64) bool {
 
 // unreachableHeirs returns the members that a draining node cannot give slots to. The others then get all of its
 // slots, and pass some on.
-func (n *Node) unreachableHeirs() map[string]bool {
-	view, ids := n.raft.View(), map[string]bool{}
-	if self, _ := view.Member(n.raft.ID()); self.Draining() {
-		for _, m := range n.membersIn(view, "") {
+func (r *rebalancer) unreachableHeirs() map[string]bool {
+	view, ids := r.n.raft.View(), map[string]bool{}
+	if self, _ := view.Member(r.n.raft.ID()); self.Draining() {
+		for _, m := range r.n.membersIn(view, "") {
 			if m.Takes() && !m.Alive && m.Late {
 				ids[m.ID] = true
 			}
@@ -176,7 +174,8 @@ func planRebalance(view *raftfsm.View, without map[string]bool) (all []transfer)
 }
 
 // nextMove returns the receiver and the slots of this node's next planned handover.
-func (n *Node) nextMove(view *raftfsm.View, refused map[string]bool, large map[uint16]int64) (to raftfsm.Member, all []raftfsm.SlotVersion) {
+func (r *rebalancer) nextMove(view *raftfsm.View, refused map[string]bool) (to raftfsm.Member, all []raftfsm.SlotVersion) {
+	n := r.n
 	self := n.raft.ID()
 	if !n.MayAnswer() {
 		return to, nil
@@ -192,7 +191,7 @@ func (n *Node) nextMove(view *raftfsm.View, refused map[string]bool, large map[u
 		var withGaps []raftfsm.SlotVersion
 		for slot := slots - 1; slot >= 0 && len(all) < count; slot-- {
 			owner, version := view.OwnerNumber(uint16(slot))
-			weight, wasLarge := large[uint16(slot)]
+			weight, wasLarge := r.large[uint16(slot)]
 			switch gaps := view.Gaps(uint16(slot)); {
 			case owner != number, gaps.Awaits(to.ID):
 			case wasLarge && n.cfg.Weigh(uint16(slot)) >= weight*9/10:
@@ -205,7 +204,7 @@ func (n *Node) nextMove(view *raftfsm.View, refused map[string]bool, large map[u
 		if all = append(all, withGaps...); len(all) == 0 {
 			continue
 		}
-		all = n.limitBySize(all[:min(count, len(all))])
+		all = n.handovers.limitBySize(all[:min(count, len(all))])
 		slices.SortFunc(all, func(a, b raftfsm.SlotVersion) int { return cmp.Compare(a.Slot, b.Slot) })
 		return to, all
 	}
@@ -219,157 +218,4 @@ func mostSlots(view *raftfsm.View, from string) int {
 		return slots
 	}
 	return moveBatch
-}
-
-// limitBySize returns the longest prefix of the slots that fits into moveBytes, but at least one
-// slot.
-func (n *Node) limitBySize(all []raftfsm.SlotVersion) []raftfsm.SlotVersion {
-	left := int64(moveBytes)
-	for i, s := range all {
-		if left -= n.cfg.Weigh(s.Slot); left < 0 && i > 0 {
-			return all[:i]
-		}
-	}
-	return all
-}
-
-// ErrNobody is returned by Drain if all other members are stopping or unreachable. The node then
-// keeps its slots, and their buckets stay on its disk.
-var ErrNobody = errors.New("no other node can take the slots")
-
-const (
-	announceStopWait = 250 * time.Millisecond // how long the last node tries to record its stop in the Raft log
-	noPeerWait       = 500 * time.Millisecond // how long Drain waits if no remaining member responds
-	noLeaderWait     = 3 * time.Second        // how long Drain waits without a Raft leader
-)
-
-// Drain prepares the node to stop. It hands over the node's slots and waits until other members
-// have replaced it as a replica and as a voter, or until ctx ends. After an error some slots remain,
-// and other members may take them over as after a crash.
-func (n *Node) Drain(ctx context.Context) error {
-	if n.bus == nil || !n.cfg.Shared || n.raft.Epoch() == 0 || n.must(activity.Quit) {
-		return nil
-	}
-	n.stops.Store(true)
-	self, _ := n.raft.View().Member(n.raft.ID())
-	leaves := raftfsm.NodeDrain{ID: self.ID, Drains: self.Drains, Leaves: true}
-	if allStopping(n.raft.View(), self.ID) {
-		ctx, cancel := context.WithTimeout(ctx, n.scaled(announceStopWait))
-		defer cancel()
-		// Record this node's stop, so that other stopping nodes do not hand it their slots.
-		_, _ = n.raft.Propose(ctx, leaves)
-		return ErrNobody
-	}
-	if _, err := n.raft.Propose(ctx, leaves); err != nil {
-		if !n.othersStay(n.raft.View()) {
-			return ErrNobody
-		}
-		return err
-	}
-	n.leave.Do(func() { close(n.leaving) })
-	defer n.awaitVoteMove(ctx, n.now())
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
-	// seen is when a member that is not stopping was last alive; led is when a Raft leader was last
-	// known.
-	seen, led := n.now(), n.now()
-	for n.slotsToDrain() > 0 {
-		view, now := n.raft.View(), n.now()
-		if n.othersStay(view) {
-			seen = now
-		}
-		if n.raft.Leader() != "" {
-			led = now
-		}
-		switch {
-		case allStopping(view, self.ID), now.Sub(seen) > n.scaled(noPeerWait):
-			return ErrNobody
-		case len(acceptingMembers(view)) == 0:
-			return fmt.Errorf("%d slots remain: no other node accepts slots", n.slotsToDrain())
-		case now.Sub(led) > n.scaled(noLeaderWait):
-			return fmt.Errorf("%d slots remain: no majority of the voters is reachable", n.slotsToDrain())
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return fmt.Errorf("%d slots remain: %w", n.slotsToDrain(), ctx.Err())
-		}
-	}
-	return nil
-}
-
-// correctStop makes the Raft log say again whether this node is stopping. SetDrain writes that too, as its own node
-// knew it, which may be from before this node's stop or restart.
-func (n *Node) correctStop() {
-	self, _ := n.raft.View().Member(n.raft.ID())
-	registered := self.Epoch != 0 && self.Epoch == n.raft.Epoch()
-	if stops := n.stops.Load(); self.Leaves != stops && registered && n.raft.Leader() != "" {
-		_ = n.propose(n.ctx, raftfsm.NodeDrain{ID: self.ID, Drains: self.Drains, Leaves: stops}) // the next step retries
-	}
-}
-
-// Cease gives up the lease. It returns when this node serves no slot and has sent its last changes
-// to the replicas. Call it once, before the final snapshot: other nodes forward requests until the
-// node has stopped, and decisions after the snapshot would be lost.
-func (n *Node) Cease() {
-	l := n.leases.Load()
-	if l == nil {
-		return
-	}
-	l.stopped.Store(true)
-	for n.ctx.Err() == nil && n.MayAnswer() {
-		l.enqueue(leaseMessage{}) // an empty message wakes the lease loop
-		background.Sleep(n.ctx, pollEvery)
-	}
-	if r := n.replicas.Load(); r != nil {
-		r.finish()
-	}
-}
-
-// othersStay reports whether another member is responding and not stopping.
-func (n *Node) othersStay(view *raftfsm.View) bool {
-	return slices.ContainsFunc(view.Members(), func(m raftfsm.Member) bool {
-		return m.ID != n.raft.ID() && m.Epoch != 0 && !m.Leaves && n.Alive(m.ID)
-	})
-}
-
-// allStopping reports whether every member that is up is stopping. It ignores the member with the
-// given ID.
-func allStopping(view *raftfsm.View, except string) bool {
-	stays := func(m raftfsm.Member) bool { return m.Epoch != 0 && m.ID != except && !m.Leaves }
-	return !slices.ContainsFunc(view.Members(), stays)
-}
-
-// SetDrain starts or stops moving all slots away from the named member. It calls done once, when
-// the setting is committed; the slots move later.
-func (n *Node) SetDrain(name string, drains bool, done func(error)) {
-	n.change(done, func(ctx context.Context) error {
-		m, ok := n.raft.View().Named(name)
-		if !ok {
-			return noSuchMember(name)
-		}
-		if m.Slow && !drains {
-			if err := n.propose(ctx, raftfsm.SetSlow{ID: m.ID}); err != nil {
-				return err
-			}
-		}
-		return n.propose(ctx, raftfsm.NodeDrain{ID: m.ID, Drains: drains, Leaves: m.Leaves})
-	})
-}
-
-// ForceWithdraw reassigns a member's slots without proof that its lease has expired. The operator
-// must make sure that the member is not running.
-func (n *Node) ForceWithdraw(name string, done func(error)) {
-	n.change(done, func(ctx context.Context) error {
-		m, ok := n.raft.View().Named(name)
-		l := n.leases.Load()
-		if !ok || l == nil {
-			return noSuchMember(name)
-		}
-		if m.ID == n.raft.ID() {
-			return &raftfsm.RefusedError{Reason: "this node is still running: stop it and send the command to another node"}
-		}
-		targets := l.takeoverTargets(lease.NodeID(m.ID))
-		return n.propose(ctx, raftfsm.TakeOver{Node: m.ID, Epoch: m.Epoch, Targets: targets, Forced: true})
-	})
 }

@@ -103,7 +103,7 @@ func TestMemberWithoutReplyIsNoCopy(t *testing.T) {
 		from := bus.Hello{Identity: bus.Identity{Node: all[1].ID(), Name: "n2", Level: raftfsm.BuildLevel}}
 		eventually(t, "a connection", func() bool { return all[0].Alive(from.Node) })
 		all[0].knownPeer(from.Node).status.Store(&statusReply{})
-		if refused, _ := all[0].rejectReason(from, statusRequest{Nonce: all[1].raft.Nonce()}); refused != "" {
+		if refused, _ := all[0].admission.rejectReason(from, statusRequest{Nonce: all[1].raft.Nonce()}); refused != "" {
 			t.Error(refused)
 		}
 	})
@@ -165,7 +165,7 @@ func TestPeersBootstrapAtDifferentTimes(t *testing.T) {
 		founder := newMember(t, "n1").start(bootstrapAlone).ready()
 		m := newMember(t, "n2")
 		m.start(func(b *BusConfig) { b.Peers = []string{b.Addr, "127.0.0.1:1", "127.0.0.1:2"} })
-		refused, final := m.rejectReason(bus.Hello{Identity: bus.Identity{Node: founder.raft.ID(), Name: "n1"}}, statusRequest{Addr: founder.addr, IsMember: true})
+		refused, final := m.admission.rejectReason(bus.Hello{Identity: bus.Identity{Node: founder.raft.ID(), Name: "n1"}}, statusRequest{Addr: founder.addr, IsMember: true})
 		if refused != "this node does not know its cluster yet" || final {
 			t.Errorf("%q, final: %v", refused, final)
 		}

@@ -125,10 +125,11 @@ func (n *forwarder) Slots() (all []SlotRange) {
 // Owned returns the number of slots that a member owns.
 func (n *forwarder) Owned(id string) int { return n.log.View().Owned(id) }
 
-// stableMembers records since when the leader has seen the same members up.
-type stableMembers struct {
-	up    []string // IDs of the members that were up at the last check
-	since time.Time
+// assigner gives unowned slots to members while this node is the Raft leader. Only the run goroutine uses it.
+type assigner struct {
+	n     *Node
+	up    []string  // IDs of the members that were up at the last check
+	since time.Time // when up last changed
 }
 
 // assignAfter is how long the membership of a new cluster must be stable before the slots are first
@@ -136,8 +137,9 @@ type stableMembers struct {
 // handovers.
 const assignAfter = time.Second
 
-// assign distributes unowned slots among the members that are up. Only the Raft leader does so.
-func (n *Node) assign() {
+// assign distributes unowned slots among the members that are up.
+func (a *assigner) assign() {
+	n := a.n
 	if !n.cfg.Shared || n.bus == nil || !n.raft.Leading() || n.raft.Epoch() == 0 {
 		return
 	}
@@ -150,8 +152,8 @@ func (n *Node) assign() {
 		}
 	}
 	now := n.cfg.Now()
-	if !slices.Equal(up, n.stable.up) {
-		n.stable = stableMembers{up, now}
+	if !slices.Equal(up, a.up) {
+		a.up, a.since = up, now
 	}
 	if len(free) == 0 || len(up) == 0 {
 		return
@@ -162,7 +164,7 @@ func (n *Node) assign() {
 			// A formerly standalone node has buckets in all slots. Assign all slots to it, so that
 			// later handovers move the buckets to the other members.
 			up = []string{n.raft.ID()}
-		case len(up) < n.cfg.Voters && !n.cfg.Bus.Found && now.Sub(n.stable.since) < n.scaled(assignAfter):
+		case len(up) < n.cfg.Voters && !n.cfg.Bus.Found && now.Sub(a.since) < n.scaled(assignAfter):
 			return
 		}
 	}

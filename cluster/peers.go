@@ -27,8 +27,10 @@ type peer struct {
 	condition atomic.Pointer[condition]
 }
 
-// monotonicNow returns the lease clock as a time.Time. Setting the wall clock does not affect it.
-func (n *Node) monotonicNow() time.Time { return time.Unix(0, n.cfg.Boottime()) }
+// monotonic returns the lease clock as a time.Time. Setting the wall clock does not affect it.
+func monotonic(boottime func() int64) func() time.Time {
+	return func() time.Time { return time.Unix(0, boottime()) }
+}
 
 // knownPeer returns the peer with this node ID, or nil if there is none.
 func (n *forwarder) knownPeer(id string) *peer {

@@ -31,9 +31,9 @@ const catchUpTime = time.Second
 func (n *Node) handleStream(from *bus.Conn, kind byte, payload []byte, reply bus.Reply) {
 	switch {
 	case kind == callCopy:
-		n.receiveCopy(from, kind, payload, reply)
+		n.handovers.receiveCopy(from, payload, reply)
 	case kind == callReturn && n.cfg.Copies != nil:
-		n.receiveReturn(from, payload, reply)
+		n.returner.receiveReturn(from, payload, reply)
 	case kind == callSafeguard, kind == callSave:
 		n.handleSave(from, kind, payload, reply)
 	case kind == callChanges && n.cfg.Counts != nil:

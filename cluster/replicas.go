@@ -378,12 +378,12 @@ func (s *replicaStream) commitReplica(p *replicaPlan, now int64) {
 		defer s.committing.Store(false)
 		// The replica's disk may still have an old copy. One that cannot write is named too, for the copy in its memory.
 		err := s.saveReplica(s.ctx)
-		if _, cannotWrite := errors.AsType[*bus.CallRefusedError](err); err != nil && !cannotWrite {
+		if err != nil && !bus.CallRefused(err) {
 			return // the next round tries again
 		}
 		_, err = s.r.n.raft.Propose(s.ctx, c)
 		// A refusal only means that the plan is outdated, and the next one should not wait.
-		if _, refused := errors.AsType[*raftfsm.RefusedError](err); err != nil && !refused && s.ctx.Err() == nil {
+		if err != nil && !raftfsm.Refused(err) && s.ctx.Err() == nil {
 			s.r.n.cfg.Log.Debug("cannot record the replica in the Raft log; retrying", "slots", len(c.Slots), "err", err)
 			background.Sleep(s.ctx, s.r.n.scaled(commitEvery))
 		}

@@ -51,19 +51,6 @@ func unfollowed(view *raftfsm.View, owner string) (count int) {
 	return count
 }
 
-// slotsToDrain returns the number of slots that this stopping node still owns. It adds the slots
-// that the node replicates, if enough members remain to replace it.
-func (n *Node) slotsToDrain() int {
-	view, self := n.raft.View(), n.raft.ID()
-	count := view.Owned(self)
-	if len(acceptingMembers(view)) > 1 {
-		for _, m := range view.Members() {
-			count += view.Followers(m.ID)[self]
-		}
-	}
-	return count
-}
-
 // lagStatus formats the lag of each replica as name=milliseconds.
 func (n *Node) lagStatus() string {
 	var all []string

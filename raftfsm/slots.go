@@ -337,7 +337,7 @@ func Cut(slots []uint16, owned []int) (pieces [][]uint16) {
 }
 
 // SlotVersion names a slot and the slot version that a command expects it to have.
-type SlotVersion struct {
+type SlotVersion = struct {
 	Slot    uint16
 	Version uint64
 }

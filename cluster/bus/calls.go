@@ -44,6 +44,12 @@ func (e *CallRefusedError) Error() string {
 // Is reports whether target is ErrNotDone.
 func (e *CallRefusedError) Is(target error) bool { return target == ErrNotDone }
 
+// CallRefused reports whether err has a *CallRefusedError.
+func CallRefused(err error) bool {
+	_, refused := errors.AsType[*CallRefusedError](err)
+	return refused
+}
+
 // CallLimits limits the memory and time that calls use, on the client and on the server.
 type CallLimits struct {
 	MaxFrame     int           // maximum payload size in bytes

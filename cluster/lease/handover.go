@@ -1,7 +1,8 @@
 package lease
 
 // SlotVersion is a hash slot with its version: the Raft log index of its last ownership change.
-type SlotVersion struct {
+// It is the same type as raftfsm.SlotVersion.
+type SlotVersion = struct {
 	Slot    uint16
 	Version uint64
 }
