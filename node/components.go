@@ -101,7 +101,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	n.buckets.LabelIf(n.cluster.KnowsLabels)
+	n.buckets.Labels.UseIf(n.cluster.KnowsLabels)
 	n.users = config.NewUsers(n.cfg)
 	n.server = newServerAdapter(n)
 	n.stats = newNodeStats(n)

@@ -53,7 +53,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	n.domains = member.Domains()
 	n.buckets.KeepCounts(member.Policies().View) // first, because loading may evict
 	persister.Start(member.Returns())
-	n.buckets.KeepStrict(func(bucket []byte) bool { return n.policies.View().Strict(bucket) })
+	n.buckets.Evictor.KeepStrict(func(bucket []byte) bool { return n.policies.View().Strict(bucket) })
 
 	r.engine = decide.Config{Disk: persister, Loading: n.loading, Safeguard: member.Safeguard}
 	r.commands = commands.Config{
@@ -102,7 +102,7 @@ func (n *Node) openCluster(
 		Copy: handover.Copy, Receive: handover.Receive, Weigh: handover.Weigh, Moved: n.handovers.observe,
 		Now: platform.Now, Boottime: platform.Boottime, Serving: platform.Serving, Storing: platform.Storing,
 		ForwardTimeout: platform.ForwardTimeout, Rand: rand.Reader, Log: n.log,
-		Clock: n.clock, Fatal: n.Fail, Observe: n.observeMembers, NewPolicies: func() { n.buckets.NotePlans(n.now()) },
+		Clock: n.clock, Fatal: n.Fail, Observe: n.observeMembers, NewPolicies: func() { n.buckets.Plans.Note(n.now()) },
 	}
 	c.AutoDrain = func() activity.Resources {
 		buckets := n.buckets.Stats()

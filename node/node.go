@@ -48,7 +48,7 @@ type Node struct {
 	tasks           sync.WaitGroup // all other goroutines of this package
 	timers          timerSet
 	schedulesMu     sync.Mutex // serializes followSchedules
-	plansMu         sync.Mutex // serializes Store.FollowPlans
+	plansMu         sync.Mutex // serializes Plans.Follow
 	drainHookCalled atomic.Bool
 	releaseOnce     sync.Once
 	closeErr        error // why the final snapshot or closing the cluster failed; valid after release

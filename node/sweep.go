@@ -56,8 +56,8 @@ func (n *Node) followSchedules() {
 	n.schedulesMu.Lock()
 	defer n.schedulesMu.Unlock()
 	now := n.now() // read first, so that the policies are at least as recent
-	n.buckets.TidyKept(now, n.engine.Serves)
-	n.buckets.FollowSchedules(n.policies.View(), now)
+	n.buckets.Kept.Tidy(now, n.engine.Serves)
+	n.buckets.Schedules.Follow(n.policies.View(), now)
 }
 
 // followPlans stores new plans and grants in the buckets of quotas, and labels the secrets in buckets that have
@@ -66,8 +66,8 @@ func (n *Node) followPlans() {
 	if n.knowsPolicies() && n.engine.Loaded() == nil {
 		n.plansMu.Lock()
 		defer n.plansMu.Unlock()
-		n.buckets.LabelSecrets(n.now, n.engine.Serves)
-		n.buckets.FollowPlans(n.now, n.engine.Serves)
+		n.buckets.Labels.MoveSecrets(n.now, n.engine.Serves)
+		n.buckets.Plans.Follow(n.now, n.engine.Serves)
 	}
 }
 

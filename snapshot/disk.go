@@ -178,7 +178,7 @@ func Open(c Config, now int64) (_ *Disk, found Found, err error) {
 	if c.Reserve == 0 {
 		c.Reserve = DefaultReserve
 	}
-	if !c.Store.Collects(state.ForDisk) {
+	if !c.Store.Changes.Collects(state.ForDisk) {
 		return nil, found, errors.New("snapshot: the store does not collect changes for a disk")
 	}
 	d := &Disk{c: c, damaged: map[string]bool{}, lastWrite: now, index: new(sectionIndex)}
@@ -236,7 +236,7 @@ func (d *Disk) Tick(now int64) {
 	passed := now - d.lastWrite
 	if passed >= d.c.Sync.interval() || passed < 0 {
 		// Ask first, so that the deletion of a secret is not written to the journal that stays.
-		if now >= d.purgeAt && d.c.Store.HasDroppedSecrets() {
+		if now >= d.purgeAt && d.c.Store.Labels.HasDroppedSecrets() {
 			d.compactSoon, d.purgeAt = true, now+d.snapshotBytes*purgePause
 		}
 		if err := d.writeChanges(now); err != nil {

@@ -117,13 +117,13 @@ func (d *Disk) writeChanges(now int64) error {
 	o := d.journal
 	before, size := o.w.Counts().Records, o.w.Size()
 	var slots []uint16
-	d.c.Store.ChangedSlots(state.ForDisk, func(slot uint16) { slots = append(slots, slot) })
+	d.c.Store.Changes.ChangedSlots(state.ForDisk, func(slot uint16) { slots = append(slots, slot) })
 	var err error
 	for i, slot := range slots {
 		if i%cpucache.Batch == 0 {
-			d.c.Store.ExpectChanged(state.ForDisk, slots[i:])
+			d.c.Store.Changes.Expect(state.ForDisk, slots[i:])
 		}
-		d.c.Store.Changed(state.ForDisk, slot, now, func(lossAt int64, records []state.Record) {
+		d.c.Store.Changes.Changed(state.ForDisk, slot, now, func(lossAt int64, records []state.Record) {
 			err = errors.Join(err, o.writeSlot(d, slot, lossAt, records, now))
 		})
 		if err != nil {

@@ -36,7 +36,7 @@ func TestPreviousWindowInTransit(t *testing.T) {
 			t.Fatal(err)
 		}
 		store.Install(0, section.Records, now, 0)
-		got := store.Bill(0, ended.Key, now).Ended
+		got := store.Accounts.Bill(0, ended.Key, now).Ended
 		if len(got) != 1 {
 			t.Fatalf("shifted by %s: got the windows %+v, want one", shift, got)
 		}

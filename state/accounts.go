@@ -10,8 +10,13 @@ import (
 	"github.com/rlserver/rlserver/state/account"
 )
 
-// Package account has the rules for all that changes a bucket other than a decision or a refund. This file loads an
-// account from its entries, and writes it back. The slot must stay locked from load to save.
+// Accounts makes all changes of a bucket other than a decision or a refund. It loads the bucket's account from its entries,
+// applies a rule of package account, and writes the result back. The slot must stay locked from load to save.
+type Accounts struct {
+	store    *Store
+	specs    *specTable
+	settling [Slots]int64 // until when each slot's previous windows may have requests in flight
+}
 
 // loaded is an account, and where its counts are stored.
 type loaded struct {
@@ -47,17 +52,17 @@ func (v answers) ChangedPlansBefore(earlier account.Plans, end int64) bool {
 }
 
 // facts returns what the rules need to know about the entry of kind k with a key.
-func (s *Store) facts(sl *slot, k kind, key []byte, now int64) account.Facts {
-	f, view := account.Facts{Now: now, LossAt: sl.lossAt, Replica: sl.replica}, &s.noPolicies
-	f.MemoryFull = s.memory.excess()+baseListBytes+baseBytes > 0
-	if g := s.gapsOf(sl); g != nil {
+func (ac *Accounts) facts(sl *slot, k kind, key []byte, now int64) account.Facts {
+	f, view := account.Facts{Now: now, LossAt: sl.lossAt, Replica: sl.replica}, &ac.store.noPolicies
+	f.MemoryFull = ac.store.memory.excess()+baseListBytes+baseBytes > 0
+	if g := ac.store.Gaps.of(sl); g != nil {
 		f.Gaps = g.Gaps
 	}
 	if bucket := k.bucketKey(key); bucket != nil {
-		view = s.view()
-		f.Customer = f.MemoryFull && (s.ofCustomer(bucket) || view.OfPlan(bucket, 0))
-		if plans := s.plans.Load(); plans != nil {
-			f.Followed, f.Noted = *plans, *s.noted.Load()
+		view = ac.store.view()
+		f.Customer = f.MemoryFull && (ac.store.Evictor.ofCustomer(bucket) || view.OfPlan(bucket, 0))
+		if plans := ac.store.Plans.followed.Load(); plans != nil {
+			f.Followed, f.Noted = *plans, *ac.store.Plans.noted.Load()
 		}
 	}
 	f.History, f.Plans = answers{view}, answers{view}
@@ -65,16 +70,16 @@ func (s *Store) facts(sl *slot, k kind, key []byte, now int64) account.Facts {
 }
 
 // load returns the account to which the entry at an address belongs.
-func (s *Store) load(at *address, now int64) *loaded {
+func (ac *Accounts) load(at *address, now int64) *loaded {
 	sl, key := at.slot, bytes.Clone(at.key)
-	facts := s.facts(sl, at.kind, key, now)
+	facts := ac.facts(sl, at.kind, key, now)
 	a := &loaded{places: make([]place, 0, 4)}
 	if invariant.Checked {
 		defer func() { a.assert = a.Watch() }()
 	}
 	add := func(at address, count **account.Count, restarted *bool) {
 		if e := sl.find(&at); e != nil {
-			*count = new(s.countOf(sl, e, now))
+			*count = new(ac.countOf(sl, e, now))
 		}
 		a.places = append(a.places, place{at: at, count: count, stored: *count, restarted: restarted})
 	}
@@ -83,14 +88,14 @@ func (s *Store) load(at *address, now int64) *loaded {
 	if bucket == nil {
 		key = at.kind.trim(key)
 		a.Account = account.New(facts, key, account.Plain)
-		own := address{slot: sl, hash: s.hash(key), key: key}
+		own := address{slot: sl, hash: ac.store.hash(key), key: key}
 		if at.kind.ofKey() {
 			own = own.sibling(at.kind)
 		}
 		add(own, &a.Own().Current, &a.Own().Restarted)
 		if hasGaps {
-			add(s.locateKind(sl, keyMarkKind, key), &a.Own().Mark, nil)
-			add(s.locateKind(sl, flushMarkKind, nil), &a.Flush, nil)
+			add(ac.store.locateKind(sl, keyMarkKind, key), &a.Own().Mark, nil)
+			add(ac.store.locateKind(sl, flushMarkKind, nil), &a.Flush, nil)
 		}
 		return a
 	}
@@ -99,22 +104,22 @@ func (s *Store) load(at *address, now int64) *loaded {
 	}
 	view := viewOf(facts.Plans)
 	for _, b := range a.Buckets {
-		b.Schedule, b.Strict = s.scheduleOf(view, b.Key, now), view.Strict(b.Key)
+		b.Schedule, b.Strict = ac.store.Schedules.of(view, b.Key, now), view.Strict(b.Key)
 	}
 	for _, k := range a.Kept {
 		k.Schedule.SeenAt = a.Own().Schedule.SeenAt
-		add(s.locateKept(sl, keptClosedKind, k.ID), &k.Closed, nil)
-		add(s.locateKept(sl, keptKind, k.ID), &k.Current, &k.Restarted)
-		add(s.locateKept(sl, keptResetKind, k.ID), &k.Reset, nil)
+		add(ac.store.locateKept(sl, keptClosedKind, k.ID), &k.Closed, nil)
+		add(ac.store.locateKept(sl, keptKind, k.ID), &k.Current, &k.Restarted)
+		add(ac.store.locateKept(sl, keptResetKind, k.ID), &k.Reset, nil)
 	}
 	for _, b := range a.Buckets {
 		if hasGaps {
-			add(s.locateKind(sl, bucketMarkKind, b.Key), &b.Mark, nil)
+			add(ac.store.locateKind(sl, bucketMarkKind, b.Key), &b.Mark, nil)
 		}
-		add(s.locateKind(sl, earlierKind, b.Key), &b.Earlier, nil)
-		add(s.locateKind(sl, closedKind, b.Key), &b.Closed, nil)
-		add(s.locatePolicy(sl.number, b.Key), &b.Current, &b.Restarted)
-		add(s.locateKind(sl, penaltyKind, b.Key), &b.Penalty, nil)
+		add(ac.store.locateKind(sl, earlierKind, b.Key), &b.Earlier, nil)
+		add(ac.store.locateKind(sl, closedKind, b.Key), &b.Closed, nil)
+		add(ac.store.locatePolicy(sl.number, b.Key), &b.Current, &b.Restarted)
+		add(ac.store.locateKind(sl, penaltyKind, b.Key), &b.Penalty, nil)
 	}
 	return a
 }
@@ -128,14 +133,14 @@ func (a *loaded) tally(at *address) *account.Tally {
 }
 
 // edit loads the account of the entry at an address, calls change, and saves the result.
-func (s *Store) edit(at *address, now int64, change func(a *loaded)) {
-	a := s.load(at, now)
+func (ac *Accounts) edit(at *address, now int64, change func(a *loaded)) {
+	a := ac.load(at, now)
 	change(a)
-	s.save(a)
+	ac.save(a)
 }
 
 // save writes the counts that have changed. It ignores the memory limit.
-func (s *Store) save(a *loaded) {
+func (ac *Accounts) save(a *loaded) {
 	if invariant.Checked {
 		a.assert()
 	}
@@ -144,20 +149,20 @@ func (s *Store) save(a *loaded) {
 		switch restarted := p.stored != nil && p.restarted != nil && *p.restarted; {
 		case *p.count == p.stored && !restarted:
 		case *p.count == nil:
-			s.remove(&p.at)
+			ac.remove(&p.at)
 		default:
 			if restarted {
-				s.restart(&p.at)
+				ac.restart(&p.at)
 			}
-			s.write(&p.at, *p.count)
+			ac.write(&p.at, *p.count)
 		}
 	}
 }
 
 // restart makes the journal and the replica forget the entry at an address, before they read it again in full.
-func (s *Store) restart(at *address) {
+func (ac *Accounts) restart(at *address) {
 	sl, e := at.slot, at.slot.find(at)
-	s.recordDeletion(sl, e, s.collect, mustRecord)
+	ac.store.Changes.recordDeletion(sl, e, ac.store.collect, mustRecord)
 	sl.redirectTakes(e, nil)
 	if x := sl.extra(e); x.reservations() != nil {
 		clear(x.rare.copied[:])
@@ -165,12 +170,12 @@ func (s *Store) restart(at *address) {
 }
 
 // write stores a count at an address.
-func (s *Store) write(at *address, count *account.Count) {
+func (ac *Accounts) write(at *address, count *account.Count) {
 	sl, e := at.slot, at.slot.find(at)
 	c := change{address: *at, now: count.Written, spec: count.Spec, strict: count.Strict, bucket: count.Bucket}
 	spec, grown := specKey{c.spec, internTerms(&count.Terms)}, int64(0)
 	if e == nil {
-		if e, grown = s.insertEntry(&c, spec, s.collect); e == nil {
+		if e, grown = ac.store.insertEntry(&c, spec, ac.store.collect); e == nil {
 			return
 		}
 	} else {
@@ -178,31 +183,31 @@ func (s *Store) write(at *address, count *account.Count) {
 			sl.revokeTakes(e, anyTake)
 		}
 		grown = stateBytes(&c.bucket) - stateBytes(new(sl.bucket(e)))
-		s.shedder.count(idBytes(&c.spec, &c.bucket) - s.idBytesOf(sl, e))
+		ac.store.ids.count(idBytes(&c.spec, &c.bucket) - ac.store.ids.bytesOf(sl, e))
 		sl.putCharged(e, &c.bucket, c.now, 0)
 		e.setStrict(c.strict)
-		s.markDirty(sl, e, s.collect)
+		ac.store.Changes.markDirty(sl, e, ac.store.collect)
 	}
-	s.memory.adjust(grown + s.convert(sl, e, spec))
-	s.noteInFlight(at, &c.bucket)
+	ac.store.memory.adjust(grown + ac.store.convert(sl, e, spec))
+	ac.noteInFlight(at, &c.bucket)
 	if e.bits &^= installedFlag; count.Arrived {
 		e.bits |= installedFlag
 	}
-	s.setBases(sl, e, count.Bases)
+	ac.store.Gaps.setBases(sl, e, count.Bases)
 }
 
 // remove deletes the entry at an address, if there is one. It keeps nothing of it elsewhere.
-func (s *Store) remove(at *address) {
+func (ac *Accounts) remove(at *address) {
 	if e := at.slot.find(at); e != nil {
-		s.deleteAndRecord(at.slot, at.hash, e, s.collect, mustRecord)
+		ac.store.deleteAndRecord(at.slot, at.hash, e, ac.store.collect, mustRecord)
 	}
 }
 
 // countOf returns e as a count, which shares its log and its request IDs.
-func (s *Store) countOf(sl *slot, e *entry, now int64) account.Count {
+func (ac *Accounts) countOf(sl *slot, e *entry, now int64) account.Count {
 	return account.Count{
-		Role: e.kind().role(e.key()), Spec: *s.specs.at(e.bits), Bucket: sl.bucket(e), Bases: s.basesOf(sl, e), Strict: e.strict(),
-		Terms: s.specs.terms(e.bits), Written: e.charged(now), Arrived: e.bits&installedFlag != 0,
+		Role: e.kind().role(e.key()), Spec: *ac.specs.at(e.bits), Bucket: sl.bucket(e), Bases: ac.store.Gaps.basesOf(sl, e), Strict: e.strict(),
+		Terms: ac.specs.terms(e.bits), Written: e.charged(now), Arrived: e.bits&installedFlag != 0,
 	}
 }
 
@@ -215,16 +220,48 @@ func (r *Record) count() *account.Count {
 }
 
 // ended returns the previous window that e itself still holds, as a closed window, or nil.
-func (s *Store) ended(sl *slot, e *entry, now int64) *account.Count {
-	if !e.policy() || !policy.KeepsPrevious(*s.specs.at(e.bits)) || !e.kind().role(e.key()).CountsPolicy() {
+func (ac *Accounts) ended(sl *slot, e *entry, now int64) *account.Count {
+	if !e.policy() || !policy.KeepsPrevious(*ac.specs.at(e.bits)) || !e.kind().role(e.key()).CountsPolicy() {
 		return nil
 	}
-	schedule, _ := s.view().ScheduleSince(e.key(), now)
-	return s.endedBy(sl, e, &schedule, now)
+	schedule, _ := ac.store.view().ScheduleSince(e.key(), now)
+	return ac.endedBy(sl, e, &schedule, now)
 }
 
 // endedBy is ended for a given schedule.
-func (s *Store) endedBy(sl *slot, e *entry, schedule *limit.Spec, now int64) *account.Count {
-	c := s.countOf(sl, e, now)
-	return c.EndedBy(*schedule, s.since(sl, e, &c.Spec, schedule, now), now)
+func (ac *Accounts) endedBy(sl *slot, e *entry, schedule *limit.Spec, now int64) *account.Count {
+	c := ac.countOf(sl, e, now)
+	return c.EndedBy(*schedule, ac.store.Schedules.since(sl, e, &c.Spec, schedule, now), now)
+}
+
+// Bill returns what is billed of a policy's bucket. It first stores the current plan, so that the window ends as it was shown.
+func (ac *Accounts) Bill(slot uint16, key []byte, now int64) (bill account.Bill) {
+	at := ac.store.locateBucket(slot, key, now)
+	at.slot.mu.Lock()
+	defer at.slot.mu.Unlock()
+	ac.store.Kept.followUndo(&at, 0, now)
+	ac.edit(&at, now, func(a *loaded) {
+		a.FollowPlan()
+		bill = a.Bill()
+	})
+	return bill
+}
+
+// noteInFlight lets settle find the requests of b, if that is a previous window. The slot must be locked.
+func (ac *Accounts) noteInFlight(at *address, b *limit.Bucket) {
+	if at.kind == closedKind {
+		for _, charge := range b.Reservations.InFlight() {
+			ac.settling[at.slot.number] = max(ac.settling[at.slot.number], charge.At+limit.QuotaTTL)
+		}
+	}
+}
+
+// settle passes a request with an ID, which the bucket at an address has charged, on to its previous window.
+func (ac *Accounts) settle(at *address, req *limit.Request, now int64) {
+	if at.kind != bucketKind || now > ac.settling[at.slot.number] {
+		return
+	}
+	if e := at.slot.find(new(ac.store.locateKind(at.slot, closedKind, at.key))); e != nil && at.slot.extra(e).reservations() != nil {
+		ac.edit(at, now, func(a *loaded) { a.Settle(*req) })
+	}
 }

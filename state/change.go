@@ -1,6 +1,8 @@
 package state
 
 import (
+	"sync/atomic"
+
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state/account"
@@ -44,21 +46,21 @@ func (s *Store) adjustment(at *address, e *entry, now int64) change {
 func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 	sl := c.slot
 	if c.detours != nil {
-		s.countInKept(sl, c.detours, c.units, c.now)
+		s.Kept.count(sl, c.detours, c.units, c.now)
 	}
 	if e == nil {
 		if c.bucket = c.initialBucket(); modify() {
 			e, grown = s.insertEntry(c, s.specAfter(c, nil), s.collect)
 		}
-		if e != nil && s.gapsOf(sl) != nil {
-			s.keepBase(sl, e, &limit.Bucket{}, c.now)
+		if e != nil && s.Gaps.of(sl) != nil {
+			s.Gaps.keepBase(sl, e, &limit.Bucket{}, c.now)
 		}
 		return grown
 	}
 	sl.load(e, &c.bucket)
 	before := stateBytes(&c.bucket)
-	if s.gapsOf(sl) != nil { // before modify, which changes a sliding log in place
-		s.keepBase(sl, e, &c.bucket, c.now)
+	if s.Gaps.of(sl) != nil { // before modify, which changes a sliding log in place
+		s.Gaps.keepBase(sl, e, &c.bucket, c.now)
 	}
 	stored := s.specs.at(e.bits)
 	ids := idBytes(stored, &c.bucket)
@@ -71,12 +73,12 @@ func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 		return 0
 	}
 	if mayHaveEnded {
-		s.reportEmptied(sl, e, s.collect)
+		s.Changes.reportEmptied(sl, e, s.collect)
 	}
 	if ended != nil {
-		s.edit(&c.address, c.now, func(a *loaded) { a.Close(a.tally(&c.address), ended) })
+		s.Accounts.edit(&c.address, c.now, func(a *loaded) { a.Close(a.tally(&c.address), ended) })
 		grown = s.convert(sl, e, s.specAfter(c, nil))
-	} else if *stored != c.spec || !s.keepsTerms(c, e) {
+	} else if *stored != c.spec || !s.specs.keepsTerms(c, e) {
 		grown = s.convert(sl, e, s.specAfter(c, e))
 	}
 	if c.adjusts {
@@ -87,17 +89,9 @@ func (s *Store) apply(c *change, e *entry, modify func() bool) (grown int64) {
 		e.bits &^= installedFlag
 	}
 	e.setStrict(c.strict)
-	s.markDirty(sl, e, s.collect)
-	s.shedder.count(idBytes(&c.spec, &c.bucket) - ids)
+	s.Changes.markDirty(sl, e, s.collect)
+	s.ids.count(idBytes(&c.spec, &c.bucket) - ids)
 	return grown + stateBytes(&c.bucket) - before
-}
-
-// reportEmptied precedes the next window of e. If the last one was emptied, those of the collectors (journal, replica)
-// that have not read that get a deletion, because they would close their older count; see account.Tally.Restarted.
-func (s *Store) reportEmptied(sl *slot, e *entry, collectors Collector) {
-	if e.b&countMask == 0 {
-		s.recordDeletion(sl, e, collectors&sl.dirtyFor(e), mustRecord)
-	}
 }
 
 // initialBucket returns the bucket for a key without an entry. It is full unless it inherits units, except
@@ -112,9 +106,9 @@ func (c *change) initialBucket() limit.Bucket {
 // endedBefore returns the window that has ended in e before c, or nil. It has a copy of the request IDs, which c changes in place.
 func (s *Store) endedBefore(c *change, e *entry) (ended *account.Count) {
 	if c.adjusts {
-		ended = s.ended(c.slot, e, c.now)
+		ended = s.Accounts.ended(c.slot, e, c.now)
 	} else {
-		ended = s.endedBy(c.slot, e, &c.spec, c.now)
+		ended = s.Accounts.endedBy(c.slot, e, &c.spec, c.now)
 	}
 	if ended != nil {
 		ended.Bucket = account.CloneBucket(ended.Spec, ended.Bucket, c.now)
@@ -122,15 +116,15 @@ func (s *Store) endedBefore(c *change, e *entry) (ended *account.Count) {
 	return ended
 }
 
-// convert is setSpec for a change that this store makes.
+// convert is specTable.assign for a change that this store makes.
 func (s *Store) convert(sl *slot, e *entry, next specKey) (grown int64) {
 	if stored := s.specs.at(e.bits); *stored != next.spec {
-		s.counters.conversions.Add(1)
+		s.conversions.Add(1)
 		if !limit.SameWindows(*stored, next.spec) || stored.Algorithm <= limit.LeakyBucket {
 			sl.revokeTakes(e, anyTake) // the new spec may refill their units
 		}
 	}
-	return s.setSpec(e, next)
+	return s.specs.assign(e, next)
 }
 
 // insertEntry creates the entry for c's bucket with a spec, and marks it as changed for the given collectors
@@ -146,32 +140,93 @@ func (s *Store) insertEntry(c *change, spec specKey, collectors Collector) (e *e
 	e.bits = id | uint32(c.kind)<<kindShift | spec.flag()
 	e.setStrict(c.strict)
 	sl.putCharged(e, &c.bucket, c.now, c.fullIn)
-	s.markDirty(sl, e, collectors)
-	s.shedder.count(idBytes(&c.spec, &c.bucket))
+	s.Changes.markDirty(sl, e, collectors)
+	s.ids.count(idBytes(&c.spec, &c.bucket))
 	isNewKey := c.kind.ofKey()
 	if isNewKey && c.crowded {
 		isNewKey = !sl.flagSiblings(c.hash, e, 0)
 	}
 	s.countEntry(sl, isNewKey, 1)
 	if c.kind.isKept() {
-		s.kept[sl.number].Add(1)
+		s.Kept.inSlot[sl.number].Add(1)
 	}
-	if pool := &s.pools[sl.level(strangerRank)]; !pool.has(sl.number) {
+	if pool := &s.Evictor.pools[sl.level(strangerRank)]; !pool.has(sl.number) {
 		pool.add(sl.number)
 		s.usedSlots.add(sl.number) // before its first entry, a slot is in no pool
 	}
 	return e, bytes + newBytes(len(c.key), &c.bucket)
 }
 
-// setSpec gives e another spec, unless the spec table is full. The caller must add grown to the memory account.
-func (s *Store) setSpec(e *entry, next specKey) (grown int64) {
-	if s.specs.record(e.bits).specKey == next {
-		return 0
+// deleteEntry deletes e and releases its memory. It records the deletion only for collectors that
+// have not read e's last change. sl must be locked.
+func (s *Store) deleteEntry(sl *slot, h uint64, e *entry) {
+	if w := sl.dirtyFor(e); w != 0 {
+		// The unread change may be a refund that filled the bucket. Without a deletion record, the
+		// journal or replica would keep the used units.
+		s.Changes.recordDeletion(sl, e, w, mustRecord)
 	}
-	id, grown, ok := s.specs.acquire(next)
-	if ok {
-		grown -= s.specs.release(e.bits)
-		e.bits = e.bits&^(maxSpecs-1)&^termsFlag | id | next.flag()
+	s.ids.count(-s.ids.bytesOf(sl, e))
+	freed := sl.bytes(e) + s.specs.release(e.bits)
+	endsKey := e.kind().ofKey()
+	if e.bits&siblingFlag != 0 {
+		endsKey = !sl.flagSiblings(h, e, 1)
 	}
-	return grown
+	s.countEntry(sl, endsKey, -1)
+	if e.kind().isKept() {
+		s.Kept.inSlot[sl.number].Add(-1)
+	}
+	sl.redirectTakes(e, nil)
+	s.Gaps.setBases(sl, e, nil)
+	if sl.remove(h, e); sl.keys == 0 {
+		s.Evictor.pools[sl.level(strangerRank)].remove(sl.number)
+	}
+	s.memory.adjust(-freed)
+}
+
+// countEntry counts n new entries. Of the buckets of an RL.ALLOW key, one counts as the key, and the others as a policy's.
+func (s *Store) countEntry(sl *slot, asKey bool, n int32) {
+	if !asKey {
+		sl.policies += n
+	}
+	s.keyCounter(sl, !asKey).Add(int64(n))
+}
+
+// keyCounter returns the counter that includes a bucket of this slot: replicas, policy buckets or
+// RL.ALLOW keys.
+func (s *Store) keyCounter(sl *slot, policy bool) *atomic.Int64 {
+	switch {
+	case sl.replica:
+		return &s.replicas
+	case policy:
+		return &s.policies
+	}
+	return &s.keys
+}
+
+// deleteAndRecord deletes e and records the deletion for the given collectors (journal, replica). If
+// the list of deletions is full and must is set, they reread the whole slot. sl must be locked.
+func (s *Store) deleteAndRecord(sl *slot, h uint64, e *entry, collectors Collector, must bool) {
+	if collectors != 0 {
+		s.Changes.recordDeletion(sl, e, collectors, must)
+		sl.clean(e, anyCollector)
+	}
+	s.deleteEntry(sl, h, e)
+}
+
+// specAfter returns the spec and the terms of a bucket after c. e is its entry, or nil if it is new or c has closed its window.
+func (s *Store) specAfter(c *change, e *entry) specKey {
+	var terms account.Terms
+	switch {
+	case c.kind.ofKey() || !policy.KeepsPrevious(c.spec):
+	case !c.adjusts:
+		var old *account.Count
+		if e != nil {
+			old = new(s.Accounts.countOf(c.slot, e, c.now))
+		}
+		f := s.Accounts.facts(c.slot, c.kind, c.key, c.now)
+		terms = f.Charged(c.key, c.by, old, &account.Count{Role: c.kind.role(c.key), Spec: c.spec, Bucket: c.bucket})
+	case e != nil && c.bucket.A == e.a:
+		terms = s.specs.terms(e.bits).Within(c.bucket.B)
+	}
+	return specKey{c.spec, internTerms(&terms)}
 }

@@ -16,14 +16,14 @@ const soon = "2026-01-10T12:05" // an anchor that passes five minutes after an o
 func (o *owner) failOver(from []Record) []Record {
 	failed := o.copy()
 	o.load(from)
-	o.SetGaps(0, []uint64{5}, o.now)
+	o.Gaps.Set(0, []uint64{5}, o.now)
 	return failed
 }
 
 func (o *owner) mergeAll(records []Record) {
 	for range 2 {
 		for _, r := range records {
-			o.must(o.Merge(0, 4, &r, o.now))
+			o.must(o.Accounts.Merge(0, 4, &r, o.now))
 		}
 	}
 }
@@ -100,8 +100,8 @@ func TestUnitsOfAFallbackFindTheirWindow(t *testing.T) {
 			o.wait(second)
 			change(o)
 			o.wait(10 * minute)
-			o.must(o.Add(0, o.unpaid(3), o.now))
-			o.must(o.Add(0, early, o.now))
+			o.must(o.Accounts.Add(0, o.unpaid(3), o.now))
+			o.must(o.Accounts.Add(0, early, o.now))
 			o.expectBoth(3, 600)
 		})
 	}
@@ -111,9 +111,9 @@ func TestUnitsOfAFallbackFindTheirWindow(t *testing.T) {
 		id := o.record("pro", soon)
 		during, late := o.unpaid(20), o.unpaid(3)
 		o.wait(10 * minute)
-		o.must(o.Add(0, during, o.now))
+		o.must(o.Accounts.Add(0, during, o.now))
 		o.undo(id)
-		o.must(o.Add(0, late, o.now))
+		o.must(o.Accounts.Add(0, late, o.now))
 		o.expectBoth(123, 0)
 	})
 }
@@ -225,15 +225,15 @@ func TestRestoreBetweenTwoGaps(t *testing.T) {
 	o.charge(500)
 	backup := o.backUp()
 	o.ResetPolicy(o.ask(), o.now)
-	o.SetGaps(0, []uint64{2}, o.now)
+	o.Gaps.Set(0, []uint64{2}, o.now)
 	o.charge(77)
 	failed := o.copy()
-	o.SetGaps(0, []uint64{2, 3}, o.now)
+	o.Gaps.Set(0, []uint64{2, 3}, o.now)
 	o.charge(30)
 	o.restoreAll(backup, RestoreOptions{})
 	o.charge(5)
 	for i := range failed {
-		o.must(o.Merge(0, 2, &failed[i], o.now))
+		o.must(o.Accounts.Merge(0, 2, &failed[i], o.now))
 	}
 	o.expectUsed(505)
 }
@@ -245,7 +245,7 @@ func TestRestoredCopyWithEarlierWindowsReturns(t *testing.T) {
 		o.charge(300)
 		backup := o.backUp()
 		o.charge(beforeTheGap)
-		o.SetGaps(0, []uint64{2}, o.now)
+		o.Gaps.Set(0, []uint64{2}, o.now)
 		o.record("pro", soon)
 		o.charge(1)
 		o.wait(10 * minute)
@@ -253,11 +253,11 @@ func TestRestoredCopyWithEarlierWindowsReturns(t *testing.T) {
 		id := o.apply(month + " BUCKET wrong")
 		o.restoreAll(backup, RestoreOptions{})
 		failed := o.copy()
-		o.SetGaps(0, []uint64{2, 3}, o.now)
+		o.Gaps.Set(0, []uint64{2, 3}, o.now)
 		o.undo(id)
 		o.charge(1)
 		for i := range failed {
-			o.must(o.Merge(0, 2, &failed[i], o.now))
+			o.must(o.Accounts.Merge(0, 2, &failed[i], o.now))
 		}
 		o.expectBoth(21, 301+beforeTheGap)
 	}
@@ -341,7 +341,7 @@ func TestOutageLeavesNoDebt(t *testing.T) {
 		mustDecide(t, g.Store, "k", spec, take(5), start)
 		failed := g.takeOver(slotCopy{})
 		for range 400 {
-			if err := g.Add(g.slot, &Record{Key: []byte("k"), Spec: spec, Bucket: limit.Spent(spec, start)}, start); err != nil {
+			if err := g.Accounts.Add(g.slot, &Record{Key: []byte("k"), Spec: spec, Bucket: limit.Spent(spec, start)}, start); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -478,7 +478,7 @@ func TestRestoreRepeatsNoUndoneMistake(t *testing.T) {
 
 func TestOnlyBucketsPenaltiesAndPreviousWindowsAreRestored(t *testing.T) {
 	o, _ := mistaken(t, month+" BUCKET b")
-	o.SetGaps(0, []uint64{5}, o.now)
+	o.Gaps.Set(0, []uint64{5}, o.now)
 	o.ResetPolicy(o.ask(), o.now)
 	o.charge(1)
 	o.Flush()
@@ -594,7 +594,7 @@ func TestBucketThatAQuotaHasLeftKeepsItsBillingDate(t *testing.T) {
 			o.charge(7)
 			id := o.apply(month + " BUCKET b")
 			bringOldUnits(o, old)
-			o.SetGaps(0, nil, o.now)
+			o.Gaps.Set(0, nil, o.now)
 			o.undo(id)
 			o.mergeAll(o.failOver(nil))
 			o.expectBoth(7, 100)
@@ -615,12 +615,12 @@ func TestCopyWithBasesReturnsAfterAnUndo(t *testing.T) {
 	o.charge(73)
 	later := o.copy()
 	o.load(later)
-	o.SetGaps(0, []uint64{5, 9}, o.now)
+	o.Gaps.Set(0, []uint64{5, 9}, o.now)
 	o.undo(id)
 	o.wait(second)
 	o.mergeAll(first)
 	for _, r := range later {
-		o.must(o.Merge(0, 5, &r, o.now))
+		o.must(o.Accounts.Merge(0, 5, &r, o.now))
 	}
 	o.expectUsed(310)
 }
@@ -664,7 +664,7 @@ func TestUnpaidUnitsOfAMistakeReachABucketWithoutAPolicy(t *testing.T) {
 		unpaid := o.unpaid(5)
 		o.undo(short)
 		moved := o.apply(month + " BUCKET b")
-		o.must(o.Add(0, unpaid, o.now))
+		o.must(o.Accounts.Add(0, unpaid, o.now))
 		o.undo(moved)
 		o.expectUsed(used + 5)
 	}
@@ -680,7 +680,7 @@ func TestUnpaidUnitsOfAnUndoneMistakeArriveDuringTheNext(t *testing.T) {
 	o.undo(id)
 	o.wait(10 * minute)
 	id = o.apply(month + " BUCKET b")
-	o.must(o.Add(0, late, o.now))
+	o.must(o.Accounts.Add(0, late, o.now))
 	o.undo(id)
 	o.expectBoth(7, 100)
 }

@@ -7,7 +7,11 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// This file applies limit.PeekFair to the buckets of policies with FAIR, and keeps what their clients were given.
+// Contenders applies limit.PeekFair to the buckets of policies with FAIR, and keeps what their clients were given.
+type Contenders struct {
+	store *Store
+	table func() *contenderTable // allocates the table at its first call
+}
 
 const (
 	contenderSets = 1 << 14
@@ -73,15 +77,15 @@ func (t *contenderTable) giveBack(hash uint64, spec limit.Spec, now, units int64
 	t.add(hash, t.get(hash).round, spec, now, spec.Burst, -units)
 }
 
-// RefundContender takes units that RefundPolicy has returned to a bucket off ask.Contender, if there is one.
-func (s *Store) RefundContender(ask *Ask, units, now int64) {
+// Refund takes units that RefundPolicy has returned to a bucket off ask.Contender, if there is one.
+func (cs *Contenders) Refund(ask *Ask, units, now int64) {
 	if ask.Contender != nil && units > 0 {
-		s.contenders().giveBack(s.contenderHash(ask.Contender), ask.Spec, now, units)
+		cs.table().giveBack(cs.hash(ask.Contender), ask.Spec, now, units)
 	}
 }
 
-// contenderHash is never 0.
-func (s *Store) contenderHash(contender []byte) uint64 { return s.hash(contender) | 1<<63 }
+// hash is never 0.
+func (cs *Contenders) hash(contender []byte) uint64 { return cs.store.hash(contender) | 1<<63 }
 
 // round returns the round of p's bucket, which is stored under a spec and has used units in use.
 func (t *contenderTable) round(p *part, stored *limit.Spec, used int64) uint64 {
@@ -112,29 +116,29 @@ func (p *part) mustLeaveMargin() bool {
 }
 
 // peekFair is peek for a part that must leave a margin.
-func (s *Store) peekFair(p *part) limit.Decision {
+func (cs *Contenders) peekFair(p *part) limit.Decision {
 	if p.entry == nil {
 		return limit.PeekFair(p.spec, p.spec, new(p.initialBucket()), p.now, p.now, p.req, limit.Given{})
 	}
-	stored, bucket := s.specs.at(p.entry.bits), p.slot.bucket(p.entry)
-	since := s.since(p.slot, p.entry, stored, &p.spec, p.now)
-	round := s.contenders().round(p, stored, limit.Used(*stored, &bucket, p.now))
-	return limit.PeekFair(*stored, p.spec, &bucket, since, p.now, p.req, s.contenders().get(p.contender).in(round))
+	stored, bucket := cs.store.specs.at(p.entry.bits), p.slot.bucket(p.entry)
+	since := cs.store.Schedules.since(p.slot, p.entry, stored, &p.spec, p.now)
+	round := cs.table().round(p, stored, limit.Used(*stored, &bucket, p.now))
+	return limit.PeekFair(*stored, p.spec, &bucket, since, p.now, p.req, cs.table().get(p.contender).in(round))
 }
 
 // chargeFair charges the loaded bucket of p, whose peek has returned d. The contender gets what the bucket loses, so it
 // also follows a request that changes its cost.
-func (s *Store) chargeFair(p *part, stored *limit.Spec, since int64, d *limit.Decision) {
+func (cs *Contenders) chargeFair(p *part, stored *limit.Spec, since int64, d *limit.Decision) {
 	peeked, req := *d, p.req
 	if p.mustLeaveMargin() && req.AtMost {
 		req.Cost = peeked.Allowed
 	}
 	before := limit.UsedSince(*stored, p.spec, &p.bucket, since, p.now)
-	round := s.contenders().round(p, stored, before)
+	round := cs.table().round(p, stored, before)
 	d.Make(stored, &p.spec, &p.bucket, since, p.now, &req)
 	units := limit.Used(p.spec, &p.bucket, p.now) - before
-	s.contenders().add(p.contender, round, p.spec, p.now, before, units)
-	s.contenders().add(p.hash, round, p.spec, p.now, before, units)
+	cs.table().add(p.contender, round, p.spec, p.now, before, units)
+	cs.table().add(p.hash, round, p.spec, p.now, before, units)
 	if p.mustLeaveMargin() {
 		d.Remaining = peeked.Remaining
 	}

@@ -54,7 +54,7 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 			grown, err := s.charge(e, stored, q, d)
 			sl.mu.Unlock()
 			if s.memory.adjust(grown - reserved); grown > 0 {
-				s.evictExcess(q.now, s.requesterOf(&q.address, &q.spec))
+				s.Evictor.evictExcess(q.now, s.Evictor.requesterOf(&q.address, &q.spec))
 			}
 			return err
 		}
@@ -70,8 +70,8 @@ func (s *Store) decide(q *decideArgs, d *limit.Decision) (err error) {
 			return nil
 		}
 		// Eviction runs without the slot's lock, so the next iteration looks the key up again.
-		req := s.requesterOf(&q.address, &q.spec)
-		if req.cost = costAfter(&q.spec, d); !s.reserveOrEvict(need, reserved, q.now, req) {
+		req := s.Evictor.requesterOf(&q.address, &q.spec)
+		if req.cost = costAfter(&q.spec, d); !s.Evictor.reserveOrEvict(need, reserved, q.now, req) {
 			*d, err = outOfMemory(q)
 			return err
 		}
@@ -89,7 +89,7 @@ func (q *decideArgs) changesQuota(stored *limit.Spec) bool {
 
 func (s *Store) countError(err error) {
 	if errors.Is(err, ErrNoRoom) {
-		s.counters.noRoom.Add(1)
+		s.noRoom.Add(1)
 	}
 }
 
@@ -133,7 +133,7 @@ func (s *Store) charge(e *entry, stored *limit.Spec, q *decideArgs, d *limit.Dec
 		}
 		return 0, nil
 	}
-	since := s.since(q.slot, e, stored, &q.spec, q.now)
+	since := s.Schedules.since(q.slot, e, stored, &q.spec, q.now)
 	return s.apply(&q.change, e, func() (taken bool) {
 		taken = d.Make(stored, &q.spec, &q.bucket, since, q.now, &q.req)
 		q.fullIn = fullInAtLeast(d)
@@ -151,7 +151,7 @@ func (s *Store) peek(e *entry, q *decideArgs, req limit.Request) (d limit.Decisi
 	var b limit.Bucket
 	q.slot.load(e, &b)
 	stored := s.specs.at(e.bits)
-	d.Make(stored, &q.spec, &b, s.since(q.slot, e, stored, &q.spec, q.now), q.now, &req)
+	d.Make(stored, &q.spec, &b, s.Schedules.since(q.slot, e, stored, &q.spec, q.now), q.now, &req)
 	return d
 }
 
@@ -167,4 +167,32 @@ func (s *Store) lacksRoom(e *entry, q *decideArgs) bool {
 	log := q.slot.bucket(e).Log
 	grown := log.BytesAfter(q.spec, q.now) - log.Bytes()
 	return log != nil && grown > 0 && q.slot.bytes(e)+grown > s.memory.ceiling.Load()
+}
+
+// decideID decides a request with an ID on one bucket. In the usual case, it reserves memory for the
+// ID and charges the bucket directly. Otherwise it uses decideParts, which is slower but can also
+// create the bucket, change its spec and evict other buckets.
+func (s *Store) decideID(q *decideArgs, d *limit.Decision) error {
+	q.slot.lockFor(q.holder)
+	e := q.slot.find(&q.address)
+	if reserved, ok := s.ids.reserve(e, q); ok {
+		grown, err := s.charge(e, &q.spec, q, d)
+		if !q.req.Peek {
+			s.Accounts.settle(&q.address, &q.req, q.now)
+		}
+		q.slot.mu.Unlock()
+		s.memory.adjust(grown - reserved)
+		return err
+	}
+	q.slot.mu.Unlock()
+	return s.decideAlone(q, d)
+}
+
+// decideAlone is decideParts for one bucket.
+func (s *Store) decideAlone(q *decideArgs, d *limit.Decision) error {
+	var out [1]limit.Decision
+	t := multiDecide{parts: []part{{decideArgs: *q}}, slots: []*slot{q.slot}, holder: q.holder}
+	_, err := s.decideParts(&t, out[:])
+	*d = out[0]
+	return err
 }

@@ -28,7 +28,7 @@ type part struct {
 	charges bool          // the bucket changes if the request is allowed
 	idState limit.IDState // whether the request ID was unknown, in flight or ended before this call
 
-	contender uint64 // the contenderHash of Ask.Contender, or 0 without one
+	contender uint64 // the Contenders.hash of Ask.Contender, or 0 without one
 
 	penalty      int64 // Ask.Penalty
 	trial        bool  // Ask.Trial
@@ -68,7 +68,7 @@ func (s *Store) decideMulti(holder *Held, how taking, asks []Ask, req limit.Requ
 		s.setPolicyArgs(&p.decideArgs, &asks[i], holder, &req, now)
 		p.penalty, p.trial = asks[i].Penalty, asks[i].Trial
 		if contender := asks[i].Contender; contender != nil {
-			p.contender = s.contenderHash(contender)
+			p.contender = s.Contenders.hash(contender)
 		}
 		isSame := func(other Ask) bool { return other.Slot == asks[i].Slot && string(other.Key) == string(asks[i].Key) }
 		if slices.ContainsFunc(asks[:i], isSame) {
@@ -92,7 +92,7 @@ func (s *Store) decideParts(t *multiDecide, out []limit.Decision) (bool, error) 
 	reserved := int64(0) // bytes of memory reserved so far for new buckets and request IDs
 	for {
 		t.lock()
-		need, allowed, err := s.peekAll(t, s.followDetours(t), out)
+		need, allowed, err := s.peekAll(t, s.Kept.followDetours(t), out)
 		charges := err == nil && allowed && !first.req.Peek
 		if charges && need > reserved && s.memory.reserve(need-reserved) {
 			reserved = need
@@ -107,7 +107,7 @@ func (s *Store) decideParts(t *multiDecide, out []limit.Decision) (bool, error) 
 		}
 		unlockAll(t.slots)
 		// Eviction runs without the slots' locks, so the next iteration looks the keys up again.
-		if !s.reserveOrEvict(need, reserved, first.now, s.requesterOfAll(t, out)) {
+		if !s.Evictor.reserveOrEvict(need, reserved, first.now, s.Evictor.requesterOfAll(t, out)) {
 			return t.outOfMemory(out)
 		}
 		reserved = need
@@ -119,20 +119,8 @@ func (s *Store) decideParts(t *multiDecide, out []limit.Decision) (bool, error) 
 func (s *Store) unlockAndEvict(t *multiDecide, grown int64, out []limit.Decision) {
 	unlockAll(t.slots)
 	if s.memory.adjust(grown); grown > 0 || t.stored {
-		s.evictExcess(t.parts[0].now, s.requesterOfAll(t, out))
+		s.Evictor.evictExcess(t.parts[0].now, s.Evictor.requesterOfAll(t, out))
 	}
-}
-
-// requesterOfAll returns the first bucket of t, with the highest rank of all and the highest cost of the new ones.
-func (s *Store) requesterOfAll(t *multiDecide, out []limit.Decision) requester {
-	req := requester{slot: t.parts[0].slot, hash: t.parts[0].hash}
-	for i := range t.parts {
-		p := &t.parts[i]
-		if req.rank = max(req.rank, s.rankOf(p.kind, p.key, &p.spec)); p.entry == nil {
-			req.cost = max(req.cost, costAfter(&p.spec, &out[i]))
-		}
-	}
-	return req
 }
 
 // lock locks the buckets' slots in ascending order. If a transaction has reserved one of them, lock
@@ -186,7 +174,7 @@ func (s *Store) peekAll(
 		case p.charges && p.req.End: // it is never denied, and its peek would copy the bucket
 			out[i] = limit.Decision{Allowed: 1}
 		case p.mustLeaveMargin():
-			out[i] = s.peekFair(p)
+			out[i] = s.Contenders.peekFair(p)
 		default:
 			out[i] = s.peek(p.entry, &p.decideArgs, p.req)
 		}
@@ -206,7 +194,7 @@ func (s *Store) peekAll(
 			err = ErrNoRoom
 		}
 		if p.req.ID != 0 && err == nil {
-			err = s.admitID(p)
+			err = s.ids.admit(p)
 		}
 		need += p.need
 	}
@@ -231,7 +219,7 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 			s.setUnits(p, d)
 		}
 		if p.penaltyEnded {
-			s.remove(new(s.locateKind(p.slot, penaltyKind, p.key)))
+			s.Accounts.remove(new(s.locateKind(p.slot, penaltyKind, p.key)))
 		}
 		if p.chooses {
 			p.ageSiblings(p.entry)
@@ -239,11 +227,11 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 		stored, since := &p.spec, p.now
 		if p.entry != nil {
 			stored = s.specs.at(p.entry.bits)
-			since = s.since(p.slot, p.entry, stored, &p.spec, p.now)
+			since = s.Schedules.since(p.slot, p.entry, stored, &p.spec, p.now)
 		}
 		grown += s.apply(&p.change, p.entry, func() bool {
 			if p.contender != 0 {
-				s.chargeFair(p, stored, since, d)
+				s.Contenders.chargeFair(p, stored, since, d)
 			} else {
 				d.Make(stored, &p.spec, &p.bucket, since, p.now, &p.req)
 			}
@@ -251,10 +239,10 @@ func (s *Store) chargeAll(t *multiDecide, out []limit.Decision) (grown int64) {
 			return true
 		})
 		if p.req.Once {
-			s.keepReceipt(&p.address, p.req.ID, p.req.Cost)
+			s.Gaps.keepReceipt(&p.address, p.req.ID, p.req.Cost)
 		}
 		if t.recordTake(p); p.req.ID != 0 {
-			s.settle(&p.address, &p.req, p.now)
+			s.Accounts.settle(&p.address, &p.req, p.now)
 		}
 	}
 	return grown
@@ -273,13 +261,13 @@ func (s *Store) setUnits(p *part, d *limit.Decision) {
 	if p.units -= limit.Reserved(*s.specs.at(p.entry.bits), &b, p.now, p.req.ID); p.units >= 0 {
 		return
 	}
-	s.countInKept(p.slot, p.detours, 0, p.now)
+	s.Kept.count(p.slot, p.detours, 0, p.now)
 	charges := b.Reservations.InFlight()
 	reservedAt := charges[slices.IndexFunc(charges, func(c limit.IDEntry[limit.Charge]) bool { return c.ID == p.req.ID })].At
 	p.detours = slices.DeleteFunc(p.detours, func(d policy.Detour) bool {
 		ended := d.Spec.Algorithm == limit.FixedWindow && reservedAt < limit.WindowStart(d.Spec, limit.Spent(d.Spec, p.now))
 		if ended {
-			s.edit(&p.address, p.now, func(a *loaded) { a.SettleKept(&d, -p.units) })
+			s.Accounts.edit(&p.address, p.now, func(a *loaded) { a.SettleKept(&d, -p.units) })
 		}
 		return ended
 	})

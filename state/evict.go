@@ -45,14 +45,29 @@ const (
 	strictGrace = 60_000_000_000
 )
 
+// Evictor frees memory for new buckets, and knows which replicas have lost buckets to that.
+type Evictor struct {
+	store        *Store
+	specs        *specTable
+	memory       *memory
+	strictFilter atomic.Pointer[func(bucket []byte) bool] // set by KeepStrict
+
+	pools        [levels]slotPool
+	evictedSlots slotSet      // the replicas that have lost buckets
+	searchAt     atomic.Int64 // searches pause until this time, in Unix nanoseconds
+	price        price
+
+	evictedFull, evictedNotFull, evictedReplicas, evictedCustomers atomic.Int64 // see Stats
+}
+
 // KeepStrict sets a function that reports whether a policy still needs the strict bucket with the
 // given key. If not, the bucket can be evicted one minute after its last charge. The function runs
 // with a slot locked. By default, all strict buckets are kept until they are full.
-func (s *Store) KeepStrict(needed func(bucket []byte) bool) { s.strictFilter.Store(&needed) }
+func (ev *Evictor) KeepStrict(needed func(bucket []byte) bool) { ev.strictFilter.Store(&needed) }
 
 // protected reports whether e, which is strict, must not be evicted while it has used units.
-func (s *Store) protected(e *entry, now int64) bool {
-	needed := s.strictFilter.Load()
+func (ev *Evictor) protected(e *entry, now int64) bool {
+	needed := ev.strictFilter.Load()
 	return !e.kind().isKept() && (needed == nil || e.idle(now) <= strictGrace || (*needed)(bytes.Clone(e.key())))
 }
 
@@ -64,8 +79,8 @@ type requester struct {
 	cost int64 // its evictionCost after the charge, or 0 if unknown
 }
 
-func (s *Store) requesterOf(at *address, spec *limit.Spec) requester {
-	return requester{slot: at.slot, hash: at.hash, rank: s.rankOf(at.kind, at.key, spec)}
+func (ev *Evictor) requesterOf(at *address, spec *limit.Spec) requester {
+	return requester{slot: at.slot, hash: at.hash, rank: ev.rankOf(at.kind, at.key, spec)}
 }
 
 // costAfter estimates the evictionCost of a bucket after the charge d.
@@ -93,19 +108,19 @@ func costsMore(cost, other int64) bool { return cost-cost/5 > other }
 // evictionCost rates the loss from evicting e; see costOfUse. It is 0 if deleting e changes no decision. The replica
 // of a short window costs 1, because its owner still has the bucket. A bucket that holds only its previous window
 // costs as much as if those units were used in the current one.
-func (s *Store) evictionCost(sl *slot, e *entry, now int64) int64 {
-	b, spec := sl.bucket(e), s.specs.at(e.bits)
+func (ev *Evictor) evictionCost(sl *slot, e *entry, now int64) int64 {
+	b, spec := sl.bucket(e), ev.specs.at(e.bits)
 	fullIn := limit.FullIn(*spec, &b, now)
 	if fullIn == 0 {
-		if ended := s.ended(sl, e, now); ended != nil {
+		if ended := ev.store.Accounts.ended(sl, e, now); ended != nil {
 			b, spec = ended.Bucket, &ended.Spec
 			fullIn = limit.FullIn(*spec, &b, now)
-		} else if s.isRedundant(sl, e, now) {
+		} else if ev.store.isRedundant(sl, e, now) {
 			return 0
 		}
 	}
 	switch when := kinds[e.kind()].evict; {
-	case fullIn == 0, when == first, sl.replica && !e.kind().isQuota(s.specs.at(e.bits)):
+	case fullIn == 0, when == first, sl.replica && !e.kind().isQuota(ev.specs.at(e.bits)):
 		return 1
 	case when == last, b.Paused(now):
 		return 1<<62 | fullIn
@@ -115,90 +130,90 @@ func (s *Store) evictionCost(sl *slot, e *entry, now int64) int64 {
 
 // evictable returns e's evictionCost and its rank, and whether e may be evicted at all. What changes no decision has
 // the lowest rank.
-func (s *Store) evictable(sl *slot, e *entry, now int64) (cost int64, r rank, ok bool) {
-	if cost = s.evictionCost(sl, e, now); cost > 0 && e.policy() {
-		r = s.rankOf(e.kind(), e.key(), s.specs.at(e.bits))
+func (ev *Evictor) evictable(sl *slot, e *entry, now int64) (cost int64, r rank, ok bool) {
+	if cost = ev.evictionCost(sl, e, now); cost > 0 && e.policy() {
+		r = ev.rankOf(e.kind(), e.key(), ev.specs.at(e.bits))
 	}
-	return cost, r, cost == 0 || sl.replica || !e.strict() || !s.protected(e, now) || s.isRedundant(sl, e, now)
+	return cost, r, cost == 0 || sl.replica || !e.strict() || !ev.protected(e, now) || ev.store.isRedundant(sl, e, now)
 }
 
 // reserveOrEvict raises a reservation to need bytes, evicting buckets until they fit. If nothing more can be evicted,
 // it releases the reservation and returns false. The caller must not hold a slot's lock.
-func (s *Store) reserveOrEvict(need, reserved, now int64, req requester) bool {
-	for possible := need <= s.memory.ceiling.Load() && !s.specs.nearlyFull(); possible; possible = s.evict(now, req) > 0 {
-		if s.memory.reserve(need - reserved) {
+func (ev *Evictor) reserveOrEvict(need, reserved, now int64, req requester) bool {
+	for possible := need <= ev.memory.ceiling.Load() && !ev.specs.nearlyFull(); possible; possible = ev.evict(now, req) > 0 {
+		if ev.memory.reserve(need - reserved) {
 			return true
 		}
 	}
-	s.memory.adjust(-reserved)
+	ev.memory.adjust(-reserved)
 	return false
 }
 
 // evictExcess evicts buckets while the limit is exceeded. That is needed after a change whose size was not known
 // before. The caller must not hold a slot's lock.
-func (s *Store) evictExcess(now int64, req requester) {
-	for s.memory.excess() > 0 && s.evict(now, req) > 0 {
+func (ev *Evictor) evictExcess(now int64, req requester) {
+	for ev.memory.excess() > 0 && ev.evict(now, req) > 0 {
 	}
 }
 
 // evict tries to delete buckets, and returns their number, which is 0 if it finds no candidate. The
 // number includes candidates that another goroutine charged or deleted first. Old request IDs go before
 // any bucket, and count as one.
-func (s *Store) evict(now int64, req requester) int {
-	if s.shedIDs(now) {
+func (ev *Evictor) evict(now int64, req requester) int {
+	if ev.store.ids.shed(now) {
 		return 1
 	}
-	if n := s.evictStrangers(now, req); n > 0 || s.lacksRecords() {
+	if n := ev.evictStrangers(now, req); n > 0 || ev.lacksRecords() {
 		return n
 	}
-	return s.evictCustomers(now, req)
+	return ev.evictCustomers(now, req)
 }
 
 // evictStrangers is evict for the lowest rank. Replicas go first, but that of a quota only before another quota that
 // costs about as much or more.
-func (s *Store) evictStrangers(now int64, req requester) int {
-	left := s.searchAt.Load() - now
+func (ev *Evictor) evictStrangers(now int64, req requester) int {
+	left := ev.searchAt.Load() - now
 	paused := left > 0 && left <= searchBackoff
-	if !paused && s.evictNeighbor(now, req) {
+	if !paused && ev.evictNeighbor(now, req) {
 		return 1
 	}
-	own, replicas := s.newSample(ownStrangers, now, req), s.newSample(replicatedStrangers, now, req)
+	own, replicas := ev.newSample(ownStrangers, now, req), ev.newSample(replicatedStrangers, now, req)
 	if !paused {
 		own.begin(firstSampleKeys, firstSampleKeys/sampleSlots)
 	}
-	if own.full == 0 && s.replicas.Load() > 0 {
+	if own.full == 0 && ev.store.replicas.Load() > 0 {
 		replicas.begin(maxEvicted, maxEvicted)
 	}
 	switch {
 	case own.full+replicas.full > 0:
 		return own.full + replicas.full
 	case paused || replicas.candidates > 0 && replicas.best[0].cost == 1:
-		return s.evictAll(replicas.cheapest(maxEvicted, 1), now)
+		return ev.evictAll(replicas.cheapest(maxEvicted, 1), now)
 	case replicas.candidates == 0 && own.candidates > 0 && costsMore(own.best[0].cost, req.cost):
-		return s.evictAll(own.best[:1], now)
+		return ev.evictAll(own.best[:1], now)
 	}
 	if own.extend(sampleKeys, sampleKeys/sampleSlots); own.full > 0 {
 		return own.full
 	}
 	if own.candidates == 0 && own.examined >= maxExamined {
-		s.searchAt.Store(now + searchBackoff)
+		ev.searchAt.Store(now + searchBackoff)
 	}
 	if cheapest := &own.best[0]; replicas.candidates > 0 &&
 		(own.candidates == 0 || cheapest.quota && !costsMore(replicas.best[0].cost, cheapest.cost)) {
-		return s.evictAll(replicas.cheapest(maxEvicted, replicas.best[0].cost), now)
+		return ev.evictAll(replicas.cheapest(maxEvicted, replicas.best[0].cost), now)
 	}
 	chosen := own.cheapest(own.candidates/evictOneIn, req.cost)
 	if len(chosen) == maxEvicted {
-		s.price.cost.Store(chosen[maxEvicted/2].cost)
-		s.price.at.Store(now)
+		ev.price.cost.Store(chosen[maxEvicted/2].cost)
+		ev.price.at.Store(now)
 	}
-	return s.evictAll(chosen, now)
+	return ev.evictAll(chosen, now)
 }
 
 // evictAll evicts the candidates in order until enough memory is free, and returns how many it tried.
-func (s *Store) evictAll(candidates []candidate, now int64) int {
+func (ev *Evictor) evictAll(candidates []candidate, now int64) int {
 	for i, c := range candidates {
-		if s.evictCandidate(c, now); -s.memory.excess() >= s.memory.ceiling.Load()/enoughFree {
+		if ev.evictCandidate(c, now); -ev.memory.excess() >= ev.memory.ceiling.Load()/enoughFree {
 			return i + 1
 		}
 	}
@@ -207,79 +222,121 @@ func (s *Store) evictAll(candidates []candidate, now int64) int {
 
 // evictCandidate evicts c, unless it was deleted or moved, or its eviction cost rose after it was
 // sampled.
-func (s *Store) evictCandidate(c candidate, now int64) {
-	sl := &s.slots[c.slot]
+func (ev *Evictor) evictCandidate(c candidate, now int64) {
+	sl := &ev.store.slots[c.slot]
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if _, stored := sl.tree.Get(c.item); !stored {
 		return
 	}
-	if cost, r, ok := s.evictable(sl, sl.at(c.item.number()), now); ok && cost <= c.cost && r <= c.rank {
-		s.evictItem(sl, c.item, r)
+	if cost, r, ok := ev.evictable(sl, sl.at(c.item.number()), now); ok && cost <= c.cost && r <= c.rank {
+		ev.evictItem(sl, c.item, r)
 	}
 }
 
 // evictItem deletes a bucket that is not full, and counts that. sl must be locked.
-func (s *Store) evictItem(sl *slot, it item, r rank) {
-	s.deleteAndRecord(sl, uint64(it), sl.at(it.number()), s.collect, mayOmit)
-	s.compact(sl)
-	s.countEviction(sl, r)
+func (ev *Evictor) evictItem(sl *slot, it item, r rank) {
+	ev.store.deleteAndRecord(sl, uint64(it), sl.at(it.number()), ev.store.collect, mayOmit)
+	ev.store.compact(sl)
+	ev.countEviction(sl, r)
 }
 
-func (s *Store) countEviction(sl *slot, r rank) {
+func (ev *Evictor) countEviction(sl *slot, r rank) {
 	if sl.replica {
-		s.counters.evictedReplicas.Add(1)
-		s.evictedSlots.add(sl.number)
+		ev.evictedReplicas.Add(1)
+		ev.evictedSlots.add(sl.number)
 		return
 	}
-	s.counters.evictedNotFull.Add(1)
+	ev.evictedNotFull.Add(1)
 	if r >= detailRank {
-		s.counters.evictedCustomers.Add(1)
+		ev.evictedCustomers.Add(1)
 	}
 }
 
-// deleteEntry deletes e and releases its memory. It records the deletion only for collectors that
-// have not read e's last change. sl must be locked.
-func (s *Store) deleteEntry(sl *slot, h uint64, e *entry) {
-	if w := sl.dirtyFor(e); w != 0 {
-		// The unread change may be a refund that filled the bucket. Without a deletion record, the
-		// journal or replica would keep the used units.
-		s.recordDeletion(sl, e, w, mustRecord)
+// Lacking calls take for replica slots that lost buckets to eviction, so that the caller can
+// request a resync. It does nothing until an eighth of the memory is free. A slot that take accepts
+// is removed from the list, and Lacking stops after n such slots.
+func (ev *Evictor) Lacking(n int, take func(slot uint16) bool) {
+	if ev.memory.excess() > -ev.memory.max.Load()/8 {
+		return
 	}
-	s.shedder.count(-s.idBytesOf(sl, e))
-	freed := sl.bytes(e) + s.specs.release(e.bits)
-	endsKey := e.kind().ofKey()
-	if e.bits&siblingFlag != 0 {
-		endsKey = !sl.flagSiblings(h, e, 1)
-	}
-	s.countEntry(sl, endsKey, -1)
-	if e.kind().isKept() {
-		s.kept[sl.number].Add(-1)
-	}
-	sl.redirectTakes(e, nil)
-	s.setBases(sl, e, nil)
-	if sl.remove(h, e); sl.keys == 0 {
-		s.pools[sl.level(strangerRank)].remove(sl.number)
-	}
-	s.memory.adjust(-freed)
+	ev.evictedSlots.each(func(slot uint16) {
+		if n > 0 && take(slot) {
+			ev.evictedSlots.remove(slot)
+			n--
+		}
+	})
 }
 
-// countEntry counts n new entries. Of the buckets of an RL.ALLOW key, one counts as the key, and the others as a policy's.
-func (s *Store) countEntry(sl *slot, asKey bool, n int32) {
-	if !asKey {
-		sl.policies += n
+// Evicted reports whether a replica has lost buckets to eviction.
+func (ev *Evictor) Evicted(slot uint16) bool { return ev.evictedSlots.has(slot % Slots) }
+
+// requesterOfAll returns the first bucket of t, with the highest rank of all and the highest cost of the new ones.
+func (ev *Evictor) requesterOfAll(t *multiDecide, out []limit.Decision) requester {
+	req := requester{slot: t.parts[0].slot, hash: t.parts[0].hash}
+	for i := range t.parts {
+		p := &t.parts[i]
+		if req.rank = max(req.rank, ev.rankOf(p.kind, p.key, &p.spec)); p.entry == nil {
+			req.cost = max(req.cost, costAfter(&p.spec, &out[i]))
+		}
 	}
-	s.keyCounter(sl, !asKey).Add(int64(n))
+	return req
 }
 
-// keyCounter returns the counter that includes a bucket of this slot: replicas, policy buckets or
-// RL.ALLOW keys.
-func (s *Store) keyCounter(sl *slot, policy bool) *atomic.Int64 {
-	switch {
-	case sl.replica:
-		return &s.replicas
-	case policy:
-		return &s.policies
+// The keys of a flood mostly cost about the same, so that comparing hundreds of them gains nothing. For
+// a moment after a search, a new key may therefore replace a neighbor in its slot's lookup cache that is
+// nearly as cheap as the buckets that the search evicted. That neighbor can be preloaded, and its hole is
+// filled at once.
+const (
+	maxNeighbors  = 4
+	maxDistance   = 4 * lookupWays // cells
+	priceLifetime = 10_000_000     // nanoseconds
+)
+
+// price is the result of the last search that chose a whole batch to evict.
+type price struct {
+	cost atomic.Int64 // the median evictionCost of the buckets that it chose
+	at   atomic.Int64 // its time in Unix nanoseconds
+}
+
+// evictNeighbor evicts a cheap bucket next to the requester's, and reports whether it found one.
+func (ev *Evictor) evictNeighbor(now int64, req requester) bool {
+	sl, age := req.slot, now-ev.price.at.Load()
+	if sl == nil || max(age, -age) > priceLifetime || ev.hasStrangersReplicas() {
+		return false
 	}
-	return &s.keys
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	var buf [maxNeighbors]lookupCell
+	for _, cell := range sl.cache.neighbors(req.hash, buf[:0]) {
+		if e := sl.at(cell.number()); ev.isCheap(sl, e, now) {
+			ev.evictItem(sl, newItem(ev.store.locateEntry(sl, e).hash, cell.number()), strangerRank)
+			return true
+		}
+	}
+	return false
+}
+
+// neighbors fills buf with the used cells that follow the place of hash h, without that of h's own entry.
+func (c lookupCache) neighbors(h uint64, buf []lookupCell) []lookupCell {
+	i := c.firstCell(h)
+	for left := min(len(c), maxDistance); left > 0 && len(buf) < cap(buf); left-- {
+		if c[i] != 0 && c[i].tag() != tagOf(h) {
+			buf = append(buf, c[i])
+		}
+		if i++; i == len(c) {
+			i = 0
+		}
+	}
+	return buf
+}
+
+// isCheap reports whether e is a stranger's, costs at most a quarter more than the price, and is far from its limit.
+func (ev *Evictor) isCheap(sl *slot, e *entry, now int64) bool {
+	cost, r, ok := ev.evictable(sl, e, now)
+	if !ok || cost == 0 || r != strangerRank || costsMore(cost, ev.price.cost.Load()) { // a search deletes full buckets
+		return false
+	}
+	b, spec := sl.bucket(e), *ev.specs.at(e.bits)
+	return 2*limit.Remaining(spec, &b, now) >= spec.Capacity()+spec.Overage()
 }

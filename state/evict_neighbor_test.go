@@ -33,7 +33,7 @@ func TestNeighborsAndSearchesKeepTheSameKeys(t *testing.T) {
 			for i := range 3 * fit {
 				now += tt.pause
 				s.Expect([][]byte{[]byte(key("new", i))})
-				if mustDecide(t, s, key("new", i), perYear, take(tt.cost), now); s.price.at.Load() == now {
+				if mustDecide(t, s, key("new", i), perYear, take(tt.cost), now); s.Evictor.price.at.Load() == now {
 					searches++
 				}
 				if i%1000 == 999 {

@@ -153,13 +153,13 @@ func TestEvictionRechecksCandidate(t *testing.T) {
 	at := s.locate([]byte("k"))
 	h, sl := at.hash, at.slot
 	choose := func(req requester) []candidate {
-		p := sample{store: s, now: start, req: req, from: &s.pools[ownStrangers]}
+		p := sample{store: s, now: start, req: req, from: &s.Evictor.pools[ownStrangers]}
 		p.addSlot(sl, maxEvicted)
 		return p.cheapest(1, 0)
 	}
 	chosen := choose(requester{})[0]
 	mustDecide(t, s, "k", perMinute, take(1), start)
-	if s.evictCandidate(chosen, start); s.Len() != 1 {
+	if s.Evictor.evictCandidate(chosen, start); s.Len() != 1 {
 		t.Error("a bucket was evicted that was charged since it was chosen")
 	}
 	if len(choose(requester{slot: sl, hash: h})) > 0 {
@@ -167,7 +167,7 @@ func TestEvictionRechecksCandidate(t *testing.T) {
 	}
 	s.Reset([]byte("k"), start)
 	mustDecide(t, s, "{k}other", perMinute, take(10), start)
-	if s.evictCandidate(chosen, start); s.Len() != 1 {
+	if s.Evictor.evictCandidate(chosen, start); s.Len() != 1 {
 		t.Error("the bucket in the place of the deleted candidate was evicted")
 	}
 	checkStore(t, s)

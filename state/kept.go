@@ -2,16 +2,26 @@ package state
 
 import (
 	"encoding/binary"
+	"slices"
+	"sync/atomic"
 
 	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/state/account"
 )
 
-// This file finds the kept counts of a bucket, and repeats its charges in them. Unexported functions need the slot locked.
+// KeptCounts repeats the charges of a bucket in its kept counts. After an undo, a kept count returns to its bucket
+// before the bucket's next use, or when Tidy finds it. Most unexported methods need the slot locked.
+type KeptCounts struct {
+	store      *Store
+	inSlot     [Slots]atomic.Int32 // the number of kept counts in each slot
+	tidiedAt   int64               // the time of Tidy's last search
+	tidiedUndo uint64              // the last undo that it has seen
+}
 
-func (s *Store) hasKept(slot uint16) bool { return s.kept[slot].Load() > 0 }
+func (kc *KeptCounts) has(slot uint16) bool { return kc.inSlot[slot].Load() > 0 }
 
 // locateKept returns the address of an entry of a kept count.
 func (s *Store) locateKept(sl *slot, k kind, id account.KeptID) address {
@@ -28,8 +38,8 @@ func parseKept(key []byte) account.KeptID {
 }
 
 // KeepCounts makes the store follow the detours in the policies that current returns; see policy.Detour.
-// current runs in every decision of a policy, possibly with a slot locked. Also call TidyKept and
-// FollowSchedules regularly. The records in these policies say which clients are customers, who are evicted last.
+// current runs in every decision of a policy, possibly with a slot locked. Also call KeptCounts.Tidy and
+// Schedules.Follow regularly. The records in these policies say which clients are customers, who are evicted last.
 func (s *Store) KeepCounts(current func() *policy.View) { s.currentView.Store(&current) }
 
 // view returns the node's policies. To act on them, read them after locking the slot: with older ones, a
@@ -42,25 +52,25 @@ func (s *Store) view() *policy.View {
 }
 
 // detoursOf is View.Detours for the bucket to which an entry belongs.
-func (s *Store) detoursOf(at *address, chargedLimit, now int64) []policy.Detour {
+func (kc *KeptCounts) detoursOf(at *address, chargedLimit, now int64) []policy.Detour {
 	bucket := at.kind.bucketKey(at.key)
 	if bucket == nil {
 		return nil
 	}
-	return s.view().Detours(bucket, chargedLimit, now)
+	return kc.store.view().Detours(bucket, chargedLimit, now)
 }
 
 // followDetours finds the detours of t's buckets, and brings back what has been undone. It returns the
 // policies that it has used.
-func (s *Store) followDetours(t *multiDecide) *policy.View {
+func (kc *KeptCounts) followDetours(t *multiDecide) *policy.View {
 	if t.parts[0].kind.ofKey() {
-		return &s.noPolicies
+		return &kc.store.noPolicies
 	}
-	view := s.view()
+	view := kc.store.view()
 	for i := range t.parts {
 		p := &t.parts[i]
 		if p.detours = view.Detours(p.key, p.spec.Limit, p.now); p.detours != nil {
-			s.bringBack(&p.address, p.detours, p.now)
+			kc.bringBack(&p.address, p.detours, p.now)
 		}
 	}
 	return view
@@ -86,25 +96,97 @@ func (s *Store) useOwnWindows(q *decideArgs, e *entry, view *policy.View) {
 	q.spec = own
 }
 
-// countInKept is Account.CountInKept for a bucket of sl. Every decision during a detour comes here, so it
+// count is Account.CountInKept for a bucket of sl. Every decision during a detour comes here, so it
 // loads the account only to start a kept count.
-func (s *Store) countInKept(sl *slot, detours []policy.Detour, units, now int64) {
+func (kc *KeptCounts) count(sl *slot, detours []policy.Detour, units, now int64) {
 	for i := range detours {
 		d := &detours[i]
-		if !d.Counts || d.UndoneBy != 0 && !s.hasKept(sl.number) {
+		if !d.Counts || d.UndoneBy != 0 && !kc.has(sl.number) {
 			continue
 		}
-		at := s.locateKept(sl, keptKind, account.KeptIDOf(d))
+		at := kc.store.locateKept(sl, keptKind, account.KeptIDOf(d))
 		switch e := sl.find(&at); {
 		case e == nil && d.UndoneBy == 0:
-			s.edit(&at, now, func(a *loaded) { a.CountInKept(detours[i:i+1], units) })
+			kc.store.Accounts.edit(&at, now, func(a *loaded) { a.CountInKept(detours[i:i+1], units) })
 		case e != nil && units != 0:
-			c := s.adjustment(&at, e, now)
-			s.memory.adjust(s.apply(&c, e, func() bool {
+			c := kc.store.adjustment(&at, e, now)
+			kc.store.memory.adjust(kc.store.apply(&c, e, func() bool {
 				limit.Count(c.spec, &c.bucket, now, units)
 				return true
 			}))
 			e.setCharged(now)
 		}
+	}
+}
+
+// tidyInterval is the nanoseconds between two searches for kept counts whose detours have ended. A kept count
+// also stays that long after its arrival, because a replica may get it before it knows the detour.
+const tidyInterval = 600 * 1_000_000_000
+
+// Tidy brings back the counts after a user's undo, and deletes the kept counts that no undo can reach. It
+// does nothing unless there was an undo or ten minutes have passed. serves reports whether the node decides for
+// a slot, which is then complete. Calls must not run concurrently.
+func (kc *KeptCounts) Tidy(now int64, serves func(slot uint16) bool) {
+	lastUndo := kc.store.view().LastUndo()
+	if lastUndo == kc.tidiedUndo && now-kc.tidiedAt < tidyInterval {
+		return
+	}
+	kc.tidiedAt, kc.tidiedUndo = now, lastUndo
+	var slice yield.Slice
+	for slot := range uint16(Slots) {
+		if kc.has(slot) {
+			kc.tidySlot(&kc.store.slots[slot], now, serves(slot), &slice)
+		}
+	}
+}
+
+// listedSlot returns a slot that the node serves, for a listing from position pos. Before the first step, it brings
+// back what has been undone. The slot must not be locked.
+func (kc *KeptCounts) listedSlot(slot uint16, pos uint64, now int64) *slot {
+	sl := &kc.store.slots[slot%Slots]
+	if pos == 0 && kc.has(sl.number) && kc.store.view().LastUndo() != 0 {
+		kc.tidySlot(sl, now, true, nil)
+	}
+	return sl
+}
+
+func (kc *KeptCounts) tidySlot(sl *slot, now int64, served bool, slice *yield.Slice) {
+	var undone []address
+	sl.walkAll(slice.Check, func(h uint64, e *entry) {
+		if !e.kind().isKept() {
+			return
+		}
+		id := parseKept(e.key())
+		detours := kc.store.view().Detours(id.To, 0, now)
+		switch i := slices.IndexFunc(detours, func(d policy.Detour) bool { return d.Edit == id.Edit }); {
+		case i < 0 && e.idle(now) > tidyInterval:
+			kc.store.deleteAndRecord(sl, h, e, kc.store.collect, mayOmit)
+		case i >= 0 && detours[i].UndoneBy != 0 && served:
+			undone = append(undone, kc.store.locatePolicy(sl.number, detours[i].To))
+		}
+	})
+	for i := range undone {
+		sl.mu.Lock()
+		kc.followUndo(&undone[i], 0, now)
+		sl.mu.Unlock()
+		slice.Check()
+	}
+}
+
+// followUndo must precede any use of an entry other than a decision. Its slot must be locked.
+func (kc *KeptCounts) followUndo(at *address, chargedLimit, now int64) {
+	kc.bringBack(at, kc.detoursOf(at, chargedLimit, now), now)
+}
+
+// bringBack calls Account.Undo if an undone one among the detours of an entry may have left anything. The slot must be locked.
+func (kc *KeptCounts) bringBack(at *address, detours []policy.Detour, now int64) {
+	awaitsUndo := func(d policy.Detour) bool {
+		isStored := func(k kind) bool {
+			return at.slot.find(new(kc.store.locateKept(at.slot, k, account.KeptIDOf(&d)))) != nil
+		}
+		return d.UndoneBy != 0 && (d.Moves() || isStored(keptKind) || isStored(keptClosedKind))
+	}
+	if kc.has(at.slot.number) && slices.ContainsFunc(detours, awaitsUndo) {
+		kc.store.Accounts.edit(at, now, func(a *loaded) { a.Undo(detours) })
 	}
 }

@@ -26,7 +26,7 @@ func newOwner(tb testing.TB, policies string) *owner {
 	tb.Helper()
 	o := newUncheckedOwner(tb, policies)
 	tb.Cleanup(func() {
-		o.SetGaps(0, nil, o.now)
+		o.Gaps.Set(0, nil, o.now)
 		checkStore(tb, o.Store)
 	})
 	return o
@@ -126,9 +126,9 @@ func (o *owner) undo(id uint64) uint64 {
 func (o *owner) wait(ns int64) {
 	for _, step := range []int64{1000, ns - 1000} {
 		o.now += step
-		o.TidyKept(o.now, func(uint16) bool { return true })
-		o.FollowSchedules(o.view, o.now)
-		o.FollowPlans(func() int64 { return o.now }, func(uint16) bool { return true })
+		o.Kept.Tidy(o.now, func(uint16) bool { return true })
+		o.Schedules.Follow(o.view, o.now)
+		o.Plans.Follow(func() int64 { return o.now }, func(uint16) bool { return true })
 		o.sweepSlot(&o.slots[0], o.now, second, &SweepResult{}, new(yield.Slice))
 	}
 }
@@ -168,7 +168,7 @@ func (o *owner) copy() (all []Record) {
 
 // changes returns what the replica has not read yet.
 func (o *owner) changes() (all []Record) {
-	o.Changed(ForReplica, 0, o.now, o.appendTo(&all))
+	o.Changes.Changed(ForReplica, 0, o.now, o.appendTo(&all))
 	return all
 }
 

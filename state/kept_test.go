@@ -87,7 +87,7 @@ func stories() map[string]story {
 		"allowed by a fallback": during(func(o *owner) {
 			unpaid := Record{Key: o.ask().Key, Policy: true, Spec: o.ask().Spec}
 			limit.Decide(unpaid.Spec, unpaid.Spec, &unpaid.Bucket, o.now, take(9))
-			o.must(o.Add(0, &unpaid, o.now))
+			o.must(o.Accounts.Add(0, &unpaid, o.now))
 		}),
 		"new": func(o *owner, err, undo func()) {
 			err()
@@ -297,12 +297,12 @@ func TestReturningCopyAddsToKeptCounts(t *testing.T) {
 					o.charge(5)
 					failed = o.copy()
 					o.load(replica)
-					o.SetGaps(0, []uint64{2}, o.now)
+					o.Gaps.Set(0, []uint64{2}, o.now)
 				case 'm':
 					id = o.apply(typo)
 				case 'r':
 					for _, r := range append(failed, failed...) {
-						o.must(o.Merge(0, 1, &r, o.now))
+						o.must(o.Accounts.Merge(0, 1, &r, o.now))
 					}
 				case 'u':
 					o.undo(id)
@@ -344,7 +344,7 @@ func TestKeptCountsGiveWayToBuckets(t *testing.T) {
 	mustDecide(t, o.Store, "k", perYear, take(1), o.now)
 	o.charge(1)
 	o.expectUsed(2)
-	if o.hasKept(0) || o.Len() != 1 {
+	if o.Kept.has(0) || o.Len() != 1 {
 		t.Errorf("a kept count has stayed or has displaced a key: %+v", o.Stats())
 	}
 }

@@ -70,8 +70,8 @@ type lifetime uint8
 
 const (
 	untilFull  lifetime = iota
-	withDetour          // see TidyKept
-	withGaps            // see SetGaps
+	withDetour          // see KeptCounts.Tidy
+	withGaps            // see Gaps.Set
 )
 
 // kindOf returns the kind of the entry with a key in the namespace of policies.

@@ -33,13 +33,13 @@ func TestLabelKeepsAllThatABucketHas(t *testing.T) {
 		plain, current := secretAsks(per)
 		plain.Penalty, current.Penalty = 60*second, 60*second
 		s, mirror, upgraded := newStore(t, collect(ForReplica)), newStore(t), false
-		s.LabelIf(func() bool { return upgraded })
+		s.Labels.UseIf(func() bool { return upgraded })
 		now := start + dayOfLabels
 		decideAll(t, s, take(7), start, plain)
 		decideAll(t, s, take(4), now, plain)
 		decideAll(t, s, take(7), now, plain) // starts the penalty
 		replicate(s, mirror, ForReplica, now)
-		if !hasCanary(mirror, plain.Slot, now) || s.HasDroppedSecrets() {
+		if !hasCanary(mirror, plain.Slot, now) || s.Labels.HasDroppedSecrets() {
 			t.Fatalf("%s: the key has changed before all nodes can find it", per)
 		}
 
@@ -50,13 +50,13 @@ func TestLabelKeepsAllThatABucketHas(t *testing.T) {
 		replicate(s, mirror, ForReplica, now)
 		now += 61 * second
 		for _, s := range []*Store{s, mirror} {
-			if hasCanary(s, plain.Slot, now) || !s.HasDroppedSecrets() {
+			if hasCanary(s, plain.Slot, now) || !s.Labels.HasDroppedSecrets() {
 				t.Errorf("%s: the secret stays in the store or in its files", per)
 			}
 			if _, out := decideAll(t, s, take(1), now, plain); out[0].Remaining != 5 || hasCanary(s, plain.Slot, now) {
 				t.Errorf("%s: the request of an old gateway gets %+v", per, out[0])
 			}
-			if ended := s.Bill(plain.Slot, plain.Key, now).Ended; len(ended) != 1 || ended[0].Used != 7 {
+			if ended := s.Accounts.Bill(plain.Slot, plain.Key, now).Ended; len(ended) != 1 || ended[0].Used != 7 {
 				t.Errorf("%s: the previous window is %+v", per, ended)
 			}
 			checkStore(t, s)
@@ -68,16 +68,16 @@ func TestLabelKeepsAllThatABucketHas(t *testing.T) {
 func TestLabelAddsBothCounts(t *testing.T) {
 	plain, _ := secretAsks("token")
 	s, old := newStore(t), newStore(t, collect(ForReplica))
-	old.LabelIf(func() bool { return false })
+	old.Labels.UseIf(func() bool { return false })
 	decideAll(t, s, take(3), start, plain)
 	decideAll(t, old, take(4), start, plain)
 	old.Records(plain.Slot, start, func(_ int64, records []Record) { s.Install(plain.Slot, records, start, 0) })
 
-	s.LabelSecrets(func() int64 { return start }, func(uint16) bool { return false })
+	s.Labels.MoveSecrets(func() int64 { return start }, func(uint16) bool { return false })
 	if !hasCanary(s, plain.Slot, start) {
 		t.Error("a slot has changed that the node does not serve")
 	}
-	s.LabelSecrets(func() int64 { return start }, func(uint16) bool { return true })
+	s.Labels.MoveSecrets(func() int64 { return start }, func(uint16) bool { return true })
 	if hasCanary(s, plain.Slot, start) {
 		t.Error("the secret stays until a request names it")
 	}
@@ -93,11 +93,11 @@ func TestRestoredKeyAsClientGetsItsLabel(t *testing.T) {
 	s, old := newStore(t), newStore(t)
 	decideAll(t, old, take(4), start, plain)
 	old.Records(plain.Slot, start, func(_ int64, records []Record) {
-		if _, err := s.Restore(plain.Slot, records[len(records)-1], start, RestoreOptions{}); err != nil {
+		if _, err := s.Accounts.Restore(plain.Slot, records[len(records)-1], start, RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	})
-	s.LabelSecrets(func() int64 { return start }, func(uint16) bool { return true })
+	s.Labels.MoveSecrets(func() int64 { return start }, func(uint16) bool { return true })
 	if _, out := decideAll(t, s, take(1), start, plain); out[0].Remaining != 5 || hasCanary(s, plain.Slot, start) {
 		t.Errorf("got %+v, want 5 remaining under the label", out[0])
 	}

@@ -92,7 +92,7 @@ func checkStore(tb rapid.TB, s *Store) {
 				kept++
 			}
 			memory += sl.bytes(e)
-			ids += s.idBytesOf(sl, e)
+			ids += s.ids.bytesOf(sl, e)
 			refs[s.specs.record(e.bits).specKey]++
 			at := s.locate(e.key())
 			var all siblings
@@ -119,11 +119,11 @@ func checkStore(tb rapid.TB, s *Store) {
 		if inSlot != sl.keys || policiesInSlot != sl.policies || min(inSlot, maxPeak) > int32(sl.peak) {
 			tb.Errorf("slot %d: keys = %d, policies = %d, peak = %d, want %d and %d", i, sl.keys, sl.policies, sl.peak, inSlot, policiesInSlot)
 		}
-		if got := s.kept[i].Load(); got != kept {
+		if got := s.Kept.inSlot[i].Load(); got != kept {
 			tb.Errorf("slot %d: kept = %d, want %d", i, got, kept)
 		}
 		ranks := []rank{strangerRank, planDetailRank, planRank, detailRank, customerRank}
-		listed := func(r rank) bool { return s.pools[sl.level(r)].has(uint16(i)) }
+		listed := func(r rank) bool { return s.Evictor.pools[sl.level(r)].has(uint16(i)) }
 		if inSlot == 0 && listed(strangerRank) || inSlot > 0 && !slices.ContainsFunc(ranks, listed) {
 			tb.Errorf("slot %d has %d keys, but is in the wrong pools", i, inSlot)
 		}
@@ -140,7 +140,7 @@ func checkStore(tb rapid.TB, s *Store) {
 	if got := s.Stats(); s.Len() != keys || got.PolicyKeys != policies || got.Copies != copies {
 		tb.Errorf("Len = %d, %d policy buckets, %d replicas, want %d, %d and %d", s.Len(), got.PolicyKeys, got.Copies, keys, policies, copies)
 	}
-	if got := s.shedder.bytes.Load(); got != ids {
+	if got := s.ids.bytes.Load(); got != ids {
 		tb.Errorf("the IDs are counted as %d bytes, want %d", got, ids)
 	}
 	if len(s.specs.ids) != len(refs) {

@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 
+	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/state/account"
 )
 
@@ -10,19 +11,19 @@ import (
 
 // Add charges the unpaid units of r to the bucket with r's key; see account.Account.Pay.
 // After ErrNoRoom, nothing is charged.
-func (s *Store) Add(slot uint16, r *Record, now int64) error {
-	r = s.asStored(slot, r, now)
-	return s.update(slot, r, now, true, func(a *loaded) {
+func (ac *Accounts) Add(slot uint16, r *Record, now int64) error {
+	r = ac.store.Labels.asStored(slot, r, now)
+	return ac.update(slot, r, now, true, func(a *loaded) {
 		for _, request := range a.Pay(r.count()) {
-			s.keepReceipt(new(s.locateRecord(slot, r)), request.ID, request.Value.Units)
+			ac.store.Gaps.keepReceipt(new(ac.store.locateRecord(slot, r)), request.ID, request.Value.Units)
 		}
 	})
 }
 
 // Merge adds what a slot with gaps lacks of r, a bucket of a copy with the given slot version. Copies may
 // come in any order and any number of times: no unit is added twice. The only error is ErrNoRoom.
-func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
-	return s.update(slot, r, now, false, func(a *loaded) {
+func (ac *Accounts) Merge(slot uint16, version uint64, r *Record, now int64) error {
+	return ac.update(slot, r, now, false, func(a *loaded) {
 		if a.Gaps.Latest() == 0 {
 			return
 		}
@@ -37,57 +38,124 @@ func (s *Store) Merge(slot uint16, version uint64, r *Record, now int64) error {
 			a.MergeMark(c)
 		case keyMarkKind:
 			if a.MergeMark(c) {
-				s.repeatReset(new(s.locate(a.Own().Key)), c, now)
+				ac.repeatReset(new(ac.store.locate(a.Own().Key)), c, now)
 			}
 		case flushMarkKind:
 			if a.MergeFlush(c) {
-				s.repeatFlush(&s.slots[slot%Slots], c, now)
+				ac.repeatFlush(&ac.store.slots[slot%Slots], c, now)
 			}
 		default:
-			a.Merge(s.withoutReceipts(slot, r, version, now), version)
+			a.Merge(ac.store.Gaps.withoutReceipts(slot, r, version, now), version)
 		}
 	})
 }
 
 // repeatReset removes the units from before a mark from the further buckets of a key, whose slot must be locked.
-func (s *Store) repeatReset(key *address, mark *account.Count, now int64) {
+func (ac *Accounts) repeatReset(key *address, mark *account.Count, now int64) {
 	for _, k := range keyKinds[1:] {
-		s.edit(new(key.sibling(k)), now, func(a *loaded) { a.RepeatReset(mark) })
+		ac.edit(new(key.sibling(k)), now, func(a *loaded) { a.RepeatReset(mark) })
 	}
 }
 
 // repeatFlush removes the units from before a mark from all RL.ALLOW keys of a slot, which must be locked.
-func (s *Store) repeatFlush(sl *slot, mark *account.Count, now int64) {
+func (ac *Accounts) repeatFlush(sl *slot, mark *account.Count, now int64) {
 	var all []address
 	for it := range sl.tree.Scan {
 		if e := sl.at(it.number()); e.kind().ofKey() {
-			at := s.locateEntry(sl, e)
+			at := ac.store.locateEntry(sl, e)
 			at.key = bytes.Clone(at.key)
 			all = append(all, at)
 		}
 	}
 	for i := range all {
-		s.edit(&all[i], now, func(a *loaded) { a.RepeatReset(mark) })
+		ac.edit(&all[i], now, func(a *loaded) { a.RepeatReset(mark) })
 	}
 }
 
 // update locks the slot, and edits the account of r. It then evicts as much as that has added beyond the memory limit.
 // With inherits, a key's new bucket begins as in a decision. A returning copy has inherited its units already.
-func (s *Store) update(slot uint16, r *Record, now int64, inherits bool, modify func(*loaded)) error {
-	if r.mostBytes() > s.memory.ceiling.Load() {
+func (ac *Accounts) update(slot uint16, r *Record, now int64, inherits bool, modify func(*loaded)) error {
+	if r.mostBytes() > ac.store.memory.ceiling.Load() {
 		return ErrNoRoom
 	}
-	r = s.asStored(slot, r, now)
-	at := s.locateRecord(slot, r)
-	defer s.evictExcess(now, s.requesterOf(&at, &r.Spec))
+	r = ac.store.Labels.asStored(slot, r, now)
+	at := ac.store.locateRecord(slot, r)
+	defer ac.store.Evictor.evictExcess(now, ac.store.Evictor.requesterOf(&at, &r.Spec))
 	at.slot.lockFor(nil)
 	defer at.slot.mu.Unlock()
-	s.followUndo(&at, r.Spec.Limit, now)
+	ac.store.Kept.followUndo(&at, r.Spec.Limit, now)
 	if inherits && at.kind.ofKey() {
-		s.choose(&change{address: at, spec: r.Spec, now: now}, at.siblings(nil), true)
+		ac.store.choose(&change{address: at, spec: r.Spec, now: now}, at.siblings(nil), true)
 	}
 	if !r.Gone { // it has no spec
-		s.edit(new(s.locateLimit(&at, &r.Spec, now)), now, modify)
+		ac.edit(new(ac.store.locateLimit(&at, &r.Spec, now)), now, modify)
 	}
 	return nil
+}
+
+// RestoreOptions says how Restore treats a bucket of a backup.
+type RestoreOptions struct {
+	Force  bool // the backup's copy also replaces a bucket that has less left
+	DryRun bool // only report the outcome
+}
+
+// RestoreOutcome is what Restore did with a bucket.
+type RestoreOutcome uint8
+
+// The outcomes of Restore.
+const (
+	RestoreAdded    RestoreOutcome = iota // the store had no used bucket with the key
+	RestoreReplaced                       // the backup's copy replaced the stored one
+	RestoreSame                           // both copies have the same left
+	RestoreKept                           // the stored copy has less left, and stays
+	RestoreRefilled                       // the backup's copy is full by now, and is ignored
+)
+
+// Restore merges a bucket of a backup into a slot that is in use: of two copies, the one with less left
+// stays. A strict bucket is emptied first, because it may have been charged since the backup. Restore
+// deletes and evicts nothing, and returns ErrNoRoom instead. It takes ownership of r's log.
+//
+// The bucket's kept counts are restored in the same way, so an undo keeps the restore.
+func (ac *Accounts) Restore(slot uint16, r Record, now int64, o RestoreOptions) (outcome RestoreOutcome, err error) {
+	r = *ac.store.Labels.asStored(slot, &r, now)
+	defer ac.store.Labels.unchecked.add(slot) // its client may be the API key of a record
+	at := ac.store.locateRecord(slot, &r)
+	if !kinds[at.kind].backup {
+		return RestoreRefilled, nil
+	}
+	at.slot.lockFor(nil)
+	defer at.slot.mu.Unlock()
+	ac.store.Kept.followUndo(&at, 0, now)
+	at = ac.store.locateLimit(&at, &r.Spec, now)
+	if ac.isPlainAndNew(&at, &r, now) && !o.DryRun && ac.store.memory.excess()+r.mostBytes() <= 0 {
+		ac.write(&at, &account.Count{Spec: r.Spec, Bucket: r.Bucket, Written: now, Arrived: true})
+		return RestoreAdded, nil
+	}
+	return ac.restoreAccount(&at, &r, now, o)
+}
+
+// isPlainAndNew reports whether r is a used token bucket of which the store knows nothing. Its account would only
+// store it, at twice the cost.
+func (ac *Accounts) isPlainAndNew(at *address, r *Record, now int64) bool {
+	isPlain := r.Spec.Algorithm == limit.TokenBucket && !r.Strict && r.Bases == nil && !needsRare(&r.Bucket)
+	if !isPlain || at.slot.gaps != nil || limit.FullIn(r.Spec, &r.Bucket, now) == 0 || at.slot.find(at) != nil {
+		return false
+	}
+	if at.kind.ofKey() {
+		return true
+	}
+	return at.kind == bucketKind && ac.store.view().Detours(at.key, 0, now) == nil
+}
+
+func (ac *Accounts) restoreAccount(at *address, r *Record, now int64, o RestoreOptions) (_ RestoreOutcome, err error) {
+	a := ac.load(at, now)
+	result := a.Restore(r.count(), o.Force)
+	switch {
+	case o.DryRun:
+	case result.Taken() && ac.store.memory.excess()+r.mostBytes() > 0:
+		err = ErrNoRoom
+	default:
+		ac.save(a)
+	}
+	return RestoreOutcome(result), err
 }

@@ -30,7 +30,7 @@ type slotCopy struct {
 func newGapTest(tb rapid.TB, s *Store) *gapTest {
 	g := &gapTest{TB: tb, Store: s, slot: Slot([]byte("k")), now: start}
 	s.Install(g.slot, []Record{{Gone: true, All: true}}, start, 0)
-	s.SetGaps(g.slot, nil, start)
+	s.Gaps.Set(g.slot, nil, start)
 	return g
 }
 
@@ -54,14 +54,14 @@ func (g *gapTest) takeOver(from slotCopy) slotCopy {
 		g.Install(g.slot, []Record{r}, g.now, 0)
 	}
 	g.versions = append(g.versions, failed.version+1)
-	g.SetGaps(g.slot, g.versions, g.now)
+	g.Gaps.Set(g.slot, g.versions, g.now)
 	return failed
 }
 
 func (g *gapTest) merge(copies ...slotCopy) {
 	for _, c := range copies {
 		for _, r := range c.records {
-			if err := g.Merge(g.slot, c.version, &r, g.now); err != nil {
+			if err := g.Accounts.Merge(g.slot, c.version, &r, g.now); err != nil {
 				g.Fatalf("%q: %v", r.Key, err)
 			}
 		}
@@ -94,7 +94,7 @@ func TestMergeCountsEachUnitOnce(t *testing.T) {
 				case 2:
 					r := Record{Key: []byte("k"), Spec: spec}
 					limit.Decide(spec, spec, &r.Bucket, g.now, take(5))
-					if charged += 5; s.Add(g.slot, &r, g.now) != nil {
+					if charged += 5; s.Accounts.Add(g.slot, &r, g.now) != nil {
 						t.Fatal("no room")
 					}
 				case 3:
@@ -112,7 +112,7 @@ func TestMergeCountsEachUnitOnce(t *testing.T) {
 			g.expectUsed(spec, charged)
 		}))
 	}
-	s.SetGaps(Slot([]byte("k")), nil, start)
+	s.Gaps.Set(Slot([]byte("k")), nil, start)
 	checkStore(t, s)
 }
 
@@ -136,7 +136,7 @@ func TestResetWinsInAnyOrder(t *testing.T) {
 					t.Errorf("a backup gets %+v", records)
 				}
 			})
-			if s.SetGaps(g.slot, nil, start); s.Stats().PolicyKeys != 0 {
+			if s.Gaps.Set(g.slot, nil, start); s.Stats().PolicyKeys != 0 {
 				t.Error("the mark outlives the gaps")
 			}
 			checkStore(t, s)
@@ -212,12 +212,12 @@ func TestAddWithoutRoom(t *testing.T) {
 	s := newStore(t, maxMemory(4000))
 	for i := range 200 {
 		r := Record{Key: fmt.Append(nil, i), Spec: perYear, Bucket: limit.Spent(perYear, start)}
-		if err := s.Add(Slot(r.Key), &r, start); err != nil {
+		if err := s.Accounts.Add(Slot(r.Key), &r, start); err != nil {
 			t.Fatal(err)
 		}
 	}
 	r := Record{Key: make([]byte, 5000), Spec: perYear, Bucket: limit.Spent(perYear, start)}
-	if err := s.Add(Slot(r.Key), &r, start); !errors.Is(err, ErrNoRoom) || s.Stats().MemoryBytes > 4000 {
+	if err := s.Accounts.Add(Slot(r.Key), &r, start); !errors.Is(err, ErrNoRoom) || s.Stats().MemoryBytes > 4000 {
 		t.Errorf("%v, with %+v", err, s.Stats())
 	}
 	checkStore(t, s)

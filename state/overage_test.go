@@ -32,7 +32,7 @@ func TestOverageOutlasts(t *testing.T) {
 			o.undo(id)
 			o.decideBy(lagging, take(100))
 		},
-		"a fallback": func(o *owner) { o.must(o.Add(0, o.unpaid(100), o.now)) },
+		"a fallback": func(o *owner) { o.must(o.Accounts.Add(0, o.unpaid(100), o.now)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := newOwner(t, metered)
@@ -51,7 +51,7 @@ func TestFirstUnitsOfAWindowBringItsLimit(t *testing.T) {
 	o.charge(1)
 	o.wait(11 * day)
 	o.apply(metered)
-	o.must(o.Add(0, o.unpaid(1100), o.now))
+	o.must(o.Accounts.Add(0, o.unpaid(1100), o.now))
 	if w := o.lastWindow(); w.Limit != 7 {
 		t.Errorf("the window before is %+v", w)
 	}

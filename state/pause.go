@@ -7,17 +7,17 @@ import "github.com/rlserver/rlserver/limit"
 func (by *caller) Pause(key []byte, spec limit.Spec, length, now int64) (d limit.Decision, err error) {
 	s := by.store
 	q := decideArgs{change: change{address: s.locate(key), spec: spec, now: now}, holder: by.holder}
-	requester := s.requesterOf(&q.address, &spec)
+	requester := s.Evictor.requesterOf(&q.address, &spec)
 	if !s.pause(&q, length, 0, &d) {
 		var b limit.Bucket
 		requester.cost = costAfter(&spec, new(limit.Pause(spec, spec, &b, now, length)))
 		need := newBytes(len(key), &b) + specBytes
-		if !s.reserveOrEvict(need, 0, now, requester) || !s.pause(&q, length, need, &d) {
+		if !s.Evictor.reserveOrEvict(need, 0, now, requester) || !s.pause(&q, length, need, &d) {
 			s.countError(ErrNoRoom)
 			return limit.Decision{}, ErrNoRoom
 		}
 	}
-	s.evictExcess(now, requester)
+	s.Evictor.evictExcess(now, requester)
 	return d, nil
 }
 

@@ -75,7 +75,7 @@ func TestPauseInACopyThatReturns(t *testing.T) {
 			c.meanwhile(g)
 			g.merge(failed, failed)
 			g.expectPause(c.length, c.used)
-			s.SetGaps(g.slot, nil, g.now)
+			s.Gaps.Set(g.slot, nil, g.now)
 			checkStore(t, s)
 		})
 	}
@@ -96,7 +96,7 @@ func TestRestoreShortensNoPause(t *testing.T) {
 		s.Reset([]byte("k"), start)
 		mustDecide(t, s, "k", perYear, take(c.ownUsed), start)
 		g.pause(perYear, c.ownPause)
-		if _, err := s.Restore(g.slot, backup.records[0], start, RestoreOptions{}); err != nil {
+		if _, err := s.Accounts.Restore(g.slot, backup.records[0], start, RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		g.expectPause(10*second, 100)

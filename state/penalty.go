@@ -27,11 +27,11 @@ func (s *Store) applyPenalty(t *multiDecide, p *part, d *limit.Decision) {
 	*buf = append(append((*buf)[:0], kinds[penaltyKind].prefix...), p.key...)
 	q := s.locatePolicy(p.slot.number, *buf)
 	e := q.slot.find(&q)
-	if d.Allowed == 0 && s.fullIn(q.slot, e, p.now) == 0 { // until it is full, an earlier penalty holds off a new one
+	if d.Allowed == 0 && s.specs.fullIn(q.slot, e, p.now) == 0 { // until it is full, an earlier penalty holds off a new one
 		if s.fitsWithoutReserved(p, d) {
 			d.WaitMS = min(d.WaitMS, account.ReservedWaitMS)
 		} else if p.startsPenalty() {
-			s.write(&q, newPenalty(p.penalty, d.WaitMS, p.now))
+			s.Accounts.write(&q, newPenalty(p.penalty, d.WaitMS, p.now))
 			e, t.stored = q.slot.find(&q), true
 		}
 	}

@@ -3,6 +3,8 @@ package state
 import (
 	"bytes"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/yield"
@@ -11,21 +13,28 @@ import (
 	"github.com/rlserver/rlserver/state/account"
 )
 
-// A bill follows a new plan or a grant even if no request does. So the store watches the policies, and stores each change in
-// the accounts that it concerns.
+// Plans watches the policies, and stores each change of a plan or a grant in the accounts that it concerns. So a bill
+// follows the change even if no request does.
+type Plans struct {
+	store    *Store
+	followed atomic.Pointer[[]account.Followed] // set by Follow
+	noted    atomic.Pointer[[]account.Followed] // set by Note
+	noting   sync.Mutex                         // for changes of noted
+	arrived  slotSet                            // the owned slots with quotas that Follow has not seen
+}
 
 // maxPastChanges bounds the memory that earlier policies hold. Each changed record keeps a few pages from being freed.
 const maxPastChanges = 1000
 
-// NotePlans must follow each change of the policies of KeepCounts. A window may end between two changes that FollowPlans
+// Note must follow each change of the policies of KeepCounts. A window may end between two changes that Plans.Follow
 // sees at once, so the store keeps the last policies of each second until then.
-func (s *Store) NotePlans(now int64) {
-	s.noting.Lock()
-	defer s.noting.Unlock()
-	if s.noted.Load() == nil { // FollowPlans has not run yet
+func (pl *Plans) Note(now int64) {
+	pl.noting.Lock()
+	defer pl.noting.Unlock()
+	if pl.noted.Load() == nil { // Plans.Follow has not run yet
 		return
 	}
-	view, noted := s.view(), slices.Clone(*s.noted.Load())
+	view, noted := pl.store.view(), slices.Clone(*pl.noted.Load())
 	last := viewOf(noted[len(noted)-1].Plans)
 	if last == view {
 		return
@@ -33,26 +42,26 @@ func (s *Store) NotePlans(now int64) {
 	if last.PlansChangedAt()/int64(time.Second) == view.PlansChangedAt()/int64(time.Second) {
 		noted = noted[:len(noted)-1]
 	}
-	s.noted.Store(new(append(noted, account.Followed{Plans: answers{view}, At: now})))
+	pl.noted.Store(new(append(noted, account.Followed{Plans: answers{view}, At: now})))
 }
 
-// FollowPlans calls Account.FollowPlan for the quotas whose plan has changed since its last call, and for those that have
+// Follow calls Account.FollowPlan for the quotas whose plan has changed since its last call, and for those that have
 // arrived from the disk or from another node. Calls must not run concurrently, and must wait until the policies of KeepCounts
-// are up to date and the files are loaded. serves is as for TidyKept.
-func (s *Store) FollowPlans(clock func() int64, serves func(slot uint16) bool) {
-	if s.plans.Load() == nil {
-		first := &[]account.Followed{{Plans: answers{s.view()}, At: clock()}}
-		s.noted.Store(first)
-		s.plans.Store(first)
+// are up to date and the files are loaded. serves is as for KeptCounts.Tidy.
+func (pl *Plans) Follow(clock func() int64, serves func(slot uint16) bool) {
+	if pl.followed.Load() == nil {
+		first := &[]account.Followed{{Plans: answers{pl.store.view()}, At: clock()}}
+		pl.noted.Store(first)
+		pl.followed.Store(first)
 		// Requests and changes may have come before this first call, which has no earlier policies to compare.
-		s.usedSlots.each(func(slot uint16) {
+		pl.store.usedSlots.each(func(slot uint16) {
 			if serves(slot) {
-				s.arrived.add(slot)
+				pl.arrived.add(slot)
 			}
 		})
 	}
-	s.NotePlans(clock())
-	plans, noted := *s.plans.Load(), *s.noted.Load()
+	pl.Note(clock())
+	plans, noted := *pl.followed.Load(), *pl.noted.Load()
 	var slice yield.Slice
 	if fresh := sinceFollowed(noted, plans[len(plans)-1].Plans); len(fresh) > 0 {
 		changes := fresh[0].Changes
@@ -62,20 +71,20 @@ func (s *Store) FollowPlans(clock func() int64, serves func(slot uint16) bool) {
 		}
 		for slot := range uint16(Slots) {
 			if changes.Everywhere || homes.has(slot) {
-				s.followPlansIn(&s.slots[slot], serves(slot), changes.Has, clock, &slice)
+				pl.followIn(&pl.store.slots[slot], serves(slot), changes.Has, clock, &slice)
 			}
 		}
 		plans = slices.Concat(plans, fresh)
 	}
 	if len(plans) > 1 {
-		s.plans.Store(new(s.stillNeeded(plans)))
-		s.noting.Lock()
-		s.noted.Store(new(slices.Clone((*s.noted.Load())[len(noted)-1:])))
-		s.noting.Unlock()
+		pl.followed.Store(new(pl.stillNeeded(plans)))
+		pl.noting.Lock()
+		pl.noted.Store(new(slices.Clone((*pl.noted.Load())[len(noted)-1:])))
+		pl.noting.Unlock()
 	}
-	s.arrived.each(func(slot uint16) {
-		s.arrived.remove(slot)
-		s.followPlansIn(&s.slots[slot], serves(slot), func([]byte) bool { return true }, clock, &slice)
+	pl.arrived.each(func(slot uint16) {
+		pl.arrived.remove(slot)
+		pl.followIn(&pl.store.slots[slot], serves(slot), func([]byte) bool { return true }, clock, &slice)
 	})
 }
 
@@ -98,9 +107,9 @@ func sinceFollowed(noted []account.Followed, followed account.Plans) (fresh []ac
 }
 
 // stillNeeded returns the last of plans, and the earlier ones that a returning copy may have missed.
-func (s *Store) stillNeeded(plans []account.Followed) []account.Followed {
+func (pl *Plans) stillNeeded(plans []account.Followed) []account.Followed {
 	first := len(plans) - 1
-	for changes := 0; first > 0 && s.gapSlots.Load() > 0; first-- {
+	for changes := 0; first > 0 && pl.store.Gaps.inSlots.Load() > 0; first-- {
 		if changes += 1 + len(plans[first].Changes.Homes); changes > maxPastChanges {
 			break
 		}
@@ -110,11 +119,11 @@ func (s *Store) stillNeeded(plans []account.Followed) []account.Followed {
 	return needed
 }
 
-// followPlansIn calls Account.FollowPlan for the quotas of a slot whose keys are wanted.
-func (s *Store) followPlansIn(sl *slot, served bool, wanted func(bucket []byte) bool, clock func() int64, slice *yield.Slice) {
+// followIn calls Account.FollowPlan for the quotas of a slot whose keys are wanted.
+func (pl *Plans) followIn(sl *slot, served bool, wanted func(bucket []byte) bool, clock func() int64, slice *yield.Slice) {
 	var keys [][]byte
 	sl.walkAll(slice.Check, func(_ uint64, e *entry) {
-		if !policy.KeepsPrevious(*s.specs.at(e.bits)) && !e.kind().isClosed() {
+		if !policy.KeepsPrevious(*pl.store.specs.at(e.bits)) && !e.kind().isClosed() {
 			return
 		}
 		if key := e.kind().bucketKey(e.key()); key != nil && wanted(key) {
@@ -122,40 +131,14 @@ func (s *Store) followPlansIn(sl *slot, served bool, wanted func(bucket []byte) 
 		}
 	})
 	for _, key := range slices.CompactFunc(keys, bytes.Equal) { // a closed window is next to its bucket
-		at := s.locatePolicy(sl.number, key)
+		at := pl.store.locatePolicy(sl.number, key)
 		sl.mu.Lock()
 		now := clock()
 		if served {
-			s.followUndo(&at, 0, now)
+			pl.store.Kept.followUndo(&at, 0, now)
 		}
-		s.edit(&at, now, (*loaded).FollowPlan)
+		pl.store.Accounts.edit(&at, now, (*loaded).FollowPlan)
 		sl.mu.Unlock()
 		slice.Check()
 	}
-}
-
-// keepsTerms reports whether e, which has c's spec, has the same terms after c.
-func (s *Store) keepsTerms(c *change, e *entry) bool {
-	if e.bits&termsFlag == 0 {
-		return c.by == nil
-	}
-	return c.bucket.A == e.a && s.specs.record(e.bits).plainTerms.Fit(c.by, &c.spec, c.bucket.B)
-}
-
-// specAfter returns the spec and the terms of a bucket after c. e is its entry, or nil if it is new or c has closed its window.
-func (s *Store) specAfter(c *change, e *entry) specKey {
-	var terms account.Terms
-	switch {
-	case c.kind.ofKey() || !policy.KeepsPrevious(c.spec):
-	case !c.adjusts:
-		var old *account.Count
-		if e != nil {
-			old = new(s.countOf(c.slot, e, c.now))
-		}
-		f := s.facts(c.slot, c.kind, c.key, c.now)
-		terms = f.Charged(c.key, c.by, old, &account.Count{Role: c.kind.role(c.key), Spec: c.spec, Bucket: c.bucket})
-	case e != nil && c.bucket.A == e.a:
-		terms = s.specs.terms(e.bits).Within(c.bucket.B)
-	}
-	return specKey{c.spec, internTerms(&terms)}
 }

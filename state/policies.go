@@ -43,7 +43,7 @@ func (by *caller) DecideAll(asks []Ask, req limit.Request, now int64, out []limi
 // setPolicyArgs fills q for a decision on a policy's bucket.
 func (s *Store) setPolicyArgs(q *decideArgs, ask *Ask, holder *Held, req *limit.Request, now int64) {
 	// This is locateBucket without its search for a prefix, because a request names only buckets.
-	key := s.storedKey(ask.Slot, ask.Key, now)
+	key := s.Labels.storedKey(ask.Slot, ask.Key, now)
 	q.address = address{slot: &s.slots[ask.Slot%Slots], hash: ^s.hash(key), key: key, kind: bucketKind}
 	q.spec, q.strict, q.foreign = ask.Spec, ask.Strict, ask.Foreign
 	q.by = ask.Policy
@@ -104,7 +104,7 @@ func (s *Store) Lose(slot uint16, at int64) {
 	sl.lossAt = at
 	sl.sweepSoon()
 	sl.takes = nil // drop the recorded charges, so that GiveBack cannot refill the emptied buckets
-	s.markSlotDirty(sl, s.collect)
+	s.Changes.markSlotDirty(sl, s.collect)
 	for last := s.lastLoss.Load(); at > last && !s.lastLoss.CompareAndSwap(last, at); {
 		last = s.lastLoss.Load()
 	}
@@ -114,8 +114,8 @@ func (s *Store) Lose(slot uint16, at int64) {
 // that the loss does not become the count of an idle client's next window.
 func (s *Store) exhaust(sl *slot, e *entry, at int64) {
 	c := s.adjustment(new(s.locateEntry(sl, e)), e, at)
-	if s.ended(sl, e, at) != nil && s.isRedundant(sl, e, at) {
-		s.edit(&c.address, at, func(a *loaded) { a.Drop(&a.Own().Tally) })
+	if s.Accounts.ended(sl, e, at) != nil && s.isRedundant(sl, e, at) {
+		s.Accounts.edit(&c.address, at, func(a *loaded) { a.Drop(&a.Own().Tally) })
 		return
 	}
 	s.memory.adjust(s.apply(&c, e, func() bool {
@@ -135,4 +135,9 @@ func (s *Store) LossAt(slot uint16) int64 {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	return sl.lossAt
+}
+
+// locateBucket is locatePolicy for the key of a request. No slot may be locked.
+func (s *Store) locateBucket(slot uint16, key []byte, now int64) address {
+	return s.locatePolicy(slot, s.Labels.storedKey(slot, key, now))
 }

@@ -310,7 +310,7 @@ func TestStrictBucketsAreNotEvicted(t *testing.T) {
 func TestStrictBucketsOfDeletedPolicy(t *testing.T) {
 	s := newStore(t, maxMemory(100_000))
 	wanted := true
-	s.KeepStrict(func(bucket []byte) bool { return wanted || string(bucket) == "strict:0" })
+	s.Evictor.KeepStrict(func(bucket []byte) bool { return wanted || string(bucket) == "strict:0" })
 	spec := limit.Spec{Limit: 10, Window: 3600 * second, Burst: 10}
 	for i := range 1600 {
 		decideAll(t, s, take(5), start, strict(ask(fmt.Sprintf("strict:%d", i), spec)))

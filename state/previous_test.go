@@ -32,7 +32,7 @@ func untilJanuary(used int64) endedWindow {
 	return endedWindow{Start: january(20) - 31*day, End: january(20), Limit: 1000, Used: used}
 }
 
-func (o *owner) lastWindow() endedWindow { return previousOf(o.Bill(0, o.ask().Key, o.now)) }
+func (o *owner) lastWindow() endedWindow { return previousOf(o.Accounts.Bill(0, o.ask().Key, o.now)) }
 
 // expectPrevious checks the previous window, and that a scan finds it once.
 func (o *owner) expectPrevious(want endedWindow) {
@@ -46,7 +46,7 @@ func (o *owner) expectPrevious(want endedWindow) {
 
 func (o *owner) restoreAll(records []Record, options RestoreOptions) {
 	for _, r := range records {
-		_, err := o.Restore(0, r, o.now, options)
+		_, err := o.Accounts.Restore(0, r, o.now, options)
 		o.must(err)
 	}
 }
@@ -66,7 +66,7 @@ func TestPreviousWindowOutlasts(t *testing.T) {
 		},
 		"fallback": func(o *owner) {
 			ask := o.ask()
-			o.must(o.Add(0, &Record{Key: ask.Key, Policy: true, Spec: ask.Spec, Bucket: limit.Spent(ask.Spec, o.now)}, o.now))
+			o.must(o.Accounts.Add(0, &Record{Key: ask.Key, Policy: true, Spec: ask.Spec, Bucket: limit.Spent(ask.Spec, o.now)}, o.now))
 		},
 		"backup": func(o *owner) {
 			o.wait(second)
@@ -133,7 +133,7 @@ func TestOnceOutlastsItsCount(t *testing.T) {
 				journal = append(journal, o.changes()...)
 
 				for range 2 { // on the owner, and after a takeover
-					o.must(o.Add(0, unpaid.clone(o.now), o.now))
+					o.must(o.Accounts.Add(0, unpaid.clone(o.now), o.now))
 					o.decideBy(o.view, request)
 					o.expectBoth(event.used, 11)
 					o.load(journal)
@@ -220,14 +220,14 @@ func TestCountsReturnToThePreviousWindow(t *testing.T) {
 		o.charge(40)
 		returning := o.copy()
 		o.load(replica)
-		o.SetGaps(0, []uint64{5}, o.now)
+		o.Gaps.Set(0, []uint64{5}, o.now)
 		o.charge(7)
 		o.wait(11 * day)
 		o.charge(next)
 		o.expectPrevious(untilJanuary(67))
 		for range 2 {
 			for _, r := range returning {
-				o.must(o.Merge(0, 4, &r, o.now))
+				o.must(o.Accounts.Merge(0, 4, &r, o.now))
 			}
 			o.expectPrevious(untilJanuary(107))
 			o.expectUsed(next)
@@ -338,10 +338,10 @@ func TestPreviousWindowOutlastsTwoRestarts(t *testing.T) {
 	for range 2 {
 		restarted := newStore(t, func(c *Config) { c.Collect = ForDisk })
 		restarted.Install(0, journal, o.now, ForDisk)
-		if got := previousOf(restarted.Bill(0, o.ask().Key, o.now)).Used; got != 100 {
+		if got := previousOf(restarted.Accounts.Bill(0, o.ask().Key, o.now)).Used; got != 100 {
 			t.Fatalf("the previous window has %d units, want 100", got)
 		}
-		restarted.Changed(ForDisk, 0, o.now, func(_ int64, records []Record) {
+		restarted.Changes.Changed(ForDisk, 0, o.now, func(_ int64, records []Record) {
 			for _, r := range records {
 				r.Key = slices.Clone(r.Key)
 				journal = append(journal, r)
@@ -368,7 +368,7 @@ func TestUnpaidUnitsArriveBeforeTheirMistake(t *testing.T) {
 		latest := o.view
 
 		o.view = known
-		o.must(o.Add(0, &unpaid, o.now))
+		o.must(o.Accounts.Add(0, &unpaid, o.now))
 		o.view = latest
 		o.wait(second)
 		o.expectBoth(23, 100)

@@ -73,10 +73,10 @@ func (w *twins) undo() {
 
 func (w *twins) giveCopyBack() {
 	for _, r := range slices.Concat(w.awaited, w.awaited) {
-		w.wrong.must(w.wrong.Merge(0, w.gaps-1, &r, w.wrong.now))
+		w.wrong.must(w.wrong.Accounts.Merge(0, w.gaps-1, &r, w.wrong.now))
 	}
 	w.awaited = nil
-	w.wrong.SetGaps(0, nil, w.wrong.now)
+	w.wrong.Gaps.Set(0, nil, w.wrong.now)
 }
 
 // replicate sends the changes of wrong to its replica.
@@ -95,7 +95,7 @@ func (w *twins) promote() {
 func (w *twins) steps() map[string]func(n int64) {
 	return map[string]func(int64){
 		"charge":  func(n int64) { w.use(n, func(o *owner) { o.charge(n) }) },
-		"pay":     func(n int64) { w.use(n, func(o *owner) { o.must(o.Add(0, o.unpaid(n), o.now)) }) },
+		"pay":     func(n int64) { w.use(n, func(o *owner) { o.must(o.Accounts.Add(0, o.unpaid(n), o.now)) }) },
 		"wait":    func(n int64) { w.both(func(o *owner) { o.wait(n%4*second + second) }) },
 		"restart": func(int64) { w.wrong.load(w.wrong.copy()) },
 		"send":    func(int64) { w.replicate() },
@@ -126,7 +126,7 @@ func (w *twins) steps() map[string]func(n int64) {
 			}
 			if n > 15 { // the owner restarts before it has moved its buckets to the new schedule
 				w.wrong.load(w.wrong.copy())
-				w.wrong.seen.Store(nil)
+				w.wrong.Schedules.seen.Store(nil)
 			}
 		},
 		"backup": func(int64) {
@@ -150,7 +150,7 @@ func (w *twins) steps() map[string]func(n int64) {
 				w.gaps += 2
 				w.awaited, w.reserved = saved, 0
 				w.wrong.load(nil)
-				w.wrong.SetGaps(0, []uint64{w.gaps}, w.wrong.now)
+				w.wrong.Gaps.Set(0, []uint64{w.gaps}, w.wrong.now)
 			}
 		},
 	}

@@ -45,36 +45,38 @@ type slotPool struct {
 }
 
 // relist makes searches forget what they know of a slot, which must be locked.
-func (s *Store) relist(sl *slot) {
-	for at := range s.pools {
-		s.pools[at].remove(sl.number)
+func (ev *Evictor) relist(sl *slot) {
+	for at := range ev.pools {
+		ev.pools[at].remove(sl.number)
 	}
 	if sl.keys > 0 {
-		s.pools[sl.level(strangerRank)].add(sl.number)
+		ev.pools[sl.level(strangerRank)].add(sl.number)
 	}
 }
 
-func (s *Store) hasStrangersReplicas() bool {
-	return s.replicas.Load() > 0 && !s.pools[replicatedStrangers].isEmpty()
+func (ev *Evictor) hasStrangersReplicas() bool {
+	return ev.store.replicas.Load() > 0 && !ev.pools[replicatedStrangers].isEmpty()
 }
 
 // lacksRecords reports whether the node is still starting, so that any client may turn out to have a record.
-func (s *Store) lacksRecords() bool { return s.currentView.Load() != nil && s.seen.Load() == nil }
+func (ev *Evictor) lacksRecords() bool {
+	return ev.store.currentView.Load() != nil && ev.store.Schedules.seen.Load() == nil
+}
 
-func (s *Store) ofCustomer(bucket []byte) bool {
-	return s.lacksRecords() || s.view().OfCustomer(bucket)
+func (ev *Evictor) ofCustomer(bucket []byte) bool {
+	return ev.lacksRecords() || ev.store.view().OfCustomer(bucket)
 }
 
 // rankOf returns the rank of an entry. All kinds have that of the quota to which they belong.
-func (s *Store) rankOf(k kind, key []byte, spec *limit.Spec) rank {
+func (ev *Evictor) rankOf(k kind, key []byte, spec *limit.Spec) rank {
 	if !k.isQuota(spec) {
 		return strangerRank
 	}
 	switch bucket := k.bucketKey(key); {
 	case bucket == nil:
-	case s.ofCustomer(bucket):
+	case ev.ofCustomer(bucket):
 		return byPer(bucket, customerRank, detailRank)
-	case s.view().OfPlan(bucket, spec.Burst):
+	case ev.store.view().OfPlan(bucket, spec.Burst):
 		return byPer(bucket, planRank, planDetailRank)
 	}
 	return strangerRank
@@ -88,32 +90,32 @@ func byPer(bucket []byte, onlyClient, other rank) rank {
 }
 
 // hasRoomFor reports whether r may take n more bytes, which are not worth an eviction unless they belong to a ranked quota.
-func (s *Store) hasRoomFor(r *Record, n int64) bool {
-	return s.memory.excess()+n <= 0 || s.rankOf(r.kind(), r.Key, &r.Spec) != strangerRank
+func (ev *Evictor) hasRoomFor(r *Record, n int64) bool {
+	return ev.memory.excess()+n <= 0 || ev.rankOf(r.kind(), r.Key, &r.Spec) != strangerRank
 }
 
 // reserveFor reserves the memory for a record that arrives while memory is full, or else counts it as evicted. Until the
 // node knows its customers, quotas may exceed the limit; the sweep then evicts those of strangers.
-func (s *Store) reserveFor(at *address, r *Record, now int64) bool {
-	req := s.requesterOf(at, &r.Spec)
-	if req.rank != strangerRank && s.lacksRecords() {
-		s.memory.adjust(r.mostBytes())
+func (ev *Evictor) reserveFor(at *address, r *Record, now int64) bool {
+	req := ev.requesterOf(at, &r.Spec)
+	if req.rank != strangerRank && ev.lacksRecords() {
+		ev.memory.adjust(r.mostBytes())
 		return true
 	}
 	req.cost = costOfUse(&r.Spec, limit.Remaining(r.Spec, &r.Bucket, now), limit.FullIn(r.Spec, &r.Bucket, now))
-	if s.reserveOrEvict(r.mostBytes(), 0, now, req) {
+	if ev.reserveOrEvict(r.mostBytes(), 0, now, req) {
 		return true
 	}
 	at.slot.mu.Lock()
 	defer at.slot.mu.Unlock()
-	s.countEviction(at.slot, req.rank)
+	ev.countEviction(at.slot, req.rank)
 	return false
 }
 
 // evictCustomers is evict for the higher ranks. It stops at a level with entries that must stay, because visitors
 // could otherwise fill the memory with strict buckets, and so have customers evict each other. As a last resort
 // anyone may evict a plan's quota, or else an application that gives its visitors a tier could let them lock out all others.
-func (s *Store) evictCustomers(now int64, req requester) int {
+func (ev *Evictor) evictCustomers(now int64, req requester) int {
 	mayEvict := max(req.rank, planRank)
 	highest := 2*level(mayEvict) + 1
 	if req.slot != nil {
@@ -121,10 +123,10 @@ func (s *Store) evictCustomers(now int64, req requester) int {
 		highest = req.slot.level(mayEvict)
 		req.slot.mu.Unlock()
 	}
-	for at := ownStrangers + 1; at <= highest && s.pools[at-1].isEmpty(); at++ {
-		p := s.newSample(at, now, req)
+	for at := ownStrangers + 1; at <= highest && ev.pools[at-1].isEmpty(); at++ {
+		p := ev.newSample(at, now, req)
 		if p.begin(sampleKeys, sampleKeys/sampleSlots); p.full+p.candidates > 0 {
-			return p.full + s.evictAll(p.cheapest(p.candidates/evictOneIn, p.best[0].cost), now)
+			return p.full + ev.evictAll(p.cheapest(p.candidates/evictOneIn, p.best[0].cost), now)
 		}
 	}
 	return 0

@@ -129,7 +129,7 @@ func TestAllEntriesOfACustomerOutlastAFlood(t *testing.T) {
 		s.flood("years")
 		for i := range clients {
 			a := s.bucket("month", fmt.Sprint("customer", i), "")
-			if got := previousOf(s.Bill(a.Slot, a.Key, s.now)).Used; got != int64(10+i) {
+			if got := previousOf(s.Accounts.Bill(a.Slot, a.Key, s.now)).Used; got != int64(10+i) {
 				t.Fatalf("customer %d has %d units in its previous window", i, got)
 			}
 		}
@@ -181,8 +181,8 @@ func TestFloodUndoesNeitherAResetNorASum(t *testing.T) {
 			a := s.bucket("month", test.client, "")
 			returning := Record{Key: a.Key, Policy: true, Spec: a.Spec}
 			limit.Count(a.Spec, &returning.Bucket, s.now, 900)
-			s.SetGaps(a.Slot, []uint64{5}, s.now)
-			defer s.SetGaps(a.Slot, nil, s.now)
+			s.Gaps.Set(a.Slot, []uint64{5}, s.now)
+			defer s.Gaps.Set(a.Slot, nil, s.now)
 			s.flood(test.flood)
 			if test.reset {
 				s.ResetPolicy(a, s.now)
@@ -190,7 +190,7 @@ func TestFloodUndoesNeitherAResetNorASum(t *testing.T) {
 			s.must(s.use(a, test.want%100))
 			s.now += 3600 * second
 			s.flood(test.flood)
-			if s.must(s.Merge(a.Slot, 4, &returning, s.now)); s.used(a) != test.want {
+			if s.must(s.Accounts.Merge(a.Slot, 4, &returning, s.now)); s.used(a) != test.want {
 				t.Errorf("%d units are used, want %d", s.used(a), test.want)
 			}
 		})
@@ -257,7 +257,7 @@ func TestCustomersOutlastAStartWithTooManyKeys(t *testing.T) {
 	}
 	started.Sweep(s.now, Slots)
 	known = s.view
-	started.FollowSchedules(known, s.now)
+	started.Schedules.Follow(known, s.now)
 	started.Sweep(s.now, Slots)
 	if s.Store = started; s.lost() > 0 || s.Stats().MemoryBytes > 64<<10 {
 		t.Errorf("%d customers lost their counts: %+v", s.lost(), s.Stats())
@@ -307,7 +307,7 @@ func TestRankOfAQuotaWithoutARecord(t *testing.T) {
 	} {
 		s := &shop{owner: newUncheckedOwner(t, test.policies)}
 		a := s.ask(test.name, test.client)
-		if got := s.rankOf(bucketKind, a.Key, &a.Spec); got != test.want {
+		if got := s.Evictor.rankOf(bucketKind, a.Key, &a.Spec); got != test.want {
 			t.Errorf("%s, bucket of %s in %s: rank %d, want %d", test.policies, test.client, test.name, got, test.want)
 		}
 	}

@@ -52,7 +52,7 @@ func (s *Store) Records(slot uint16, now int64, visit Visit) {
 // It is meant for backups of served slots, and first moves each bucket to its schedule in the policies of KeepCounts.
 // It leaves out bases, receipts, marks and kept counts, whose slot versions and change IDs mean nothing in another cluster.
 func (s *Store) RecordsAt(slot uint16, pos uint64, now int64, visit Visit) (next uint64, more bool) {
-	return s.recordsAt(s.listedSlot(slot, pos, now), pos, now, true, visit)
+	return s.recordsAt(s.Kept.listedSlot(slot, pos, now), pos, now, true, visit)
 }
 
 func (s *Store) recordsAt(sl *slot, pos uint64, now int64, forBackup bool, visit Visit) (next uint64, more bool) {
@@ -65,9 +65,9 @@ func (s *Store) recordsAt(sl *slot, pos uint64, now int64, forBackup bool, visit
 			if !kinds[e.kind()].backup {
 				return
 			}
-			s.reschedule(sl, e, seenView{view: s.view()}, now) // the records of a backup do not say when their anchors changed
+			s.Schedules.reschedule(sl, e, seenView{view: s.view()}, now) // the records of a backup do not say when their anchors changed
 		}
-		if e.strict() || !s.isRedundant(sl, e, now) || s.ended(sl, e, now) != nil {
+		if e.strict() || !s.isRedundant(sl, e, now) || s.Accounts.ended(sl, e, now) != nil {
 			b.add(s, sl, e, now, 0)
 		}
 	})
@@ -80,49 +80,6 @@ func (s *Store) recordsAt(sl *slot, pos uint64, now int64, forBackup bool, visit
 	}
 	b.slice.Check()
 	return next, more
-}
-
-// Changed calls visit with the slot's buckets that were created, changed or deleted since the
-// collector's last call. Applying the records in order reproduces the slot. Calls for the same
-// collector and slot must not run concurrently.
-//
-// Denials and peeks are not changes. Swept buckets are normally not reported either, because a copy
-// of such a bucket becomes full by itself.
-func (s *Store) Changed(w Collector, slot uint16, now int64, visit Visit) {
-	sl := &s.slots[slot%Slots]
-	b := s.getBatch()
-	defer s.putBatch(b)
-	dirty, resync, chunks := false, false, chunkSet(0)
-	for pos, more, first := uint64(0), true, true; more; first = false {
-		sl.mu.Lock()
-		b.reset(sl)
-		if first {
-			if dirty, resync, chunks = s.takeChanges(sl, w); resync {
-				b.records = append(b.records, Record{Gone: true, All: true})
-			}
-		}
-		s.takeDeletions(sl, w, b)
-		if resync {
-			pos, more = sl.gather(pos, b, func(e *entry) {
-				b.add(s, sl, e, now, 0)
-				sl.clean(e, w)
-			})
-		} else {
-			pos, more = s.gatherDirty(sl, w, chunks, pos, b, now)
-			// An entry that moved between two batches could get a number below pos, and be missed.
-			switch {
-			case first && more:
-				sl.readers++
-			case !first && !more:
-				sl.readers--
-			}
-		}
-		sl.mu.Unlock()
-		if len(b.records) > 0 || first && dirty {
-			visit(b.lossAt, b.records)
-		}
-		b.slice.Check()
-	}
 }
 
 // batch holds records that are copied under a slot's lock and passed to a Visit after unlocking.
@@ -173,26 +130,6 @@ func (sl *slot) gather(pos uint64, b *batch, visit func(*entry)) (next uint64, m
 	return next, more
 }
 
-// gatherDirty adds the entries in chunks that are dirty for w to b, starting at the entry number from,
-// until b holds the work for one locking of the slot. It returns the number at which to continue, and
-// whether entries remain.
-func (s *Store) gatherDirty(sl *slot, w Collector, chunks chunkSet, from uint64, b *batch, now int64) (next uint64, more bool) {
-	f := &b.preloader
-	entries := sl.dirtyEntries(f, w, chunks, from, b.dirty[:0])
-	defer clear(entries)
-	f.start()
-	preloadExtras(f, sl.hadExtras, len(entries), func(i int) **extra { return sl.extraOf(entries[i]) })
-	for _, e := range entries {
-		if b.work >= batchWork {
-			return sl.numberOf(e), true
-		}
-		b.work++
-		b.add(s, sl, e, now, w)
-		sl.clean(e, w)
-	}
-	return 0, false
-}
-
 // add appends a copy of e to the batch, without expired log entries. If w is not 0, the copy may omit
 // the ended requests that w (the journal or the replica) has already read. e's slot must be locked.
 func (b *batch) add(s *Store, sl *slot, e *entry, now int64, w Collector) {
@@ -202,7 +139,7 @@ func (b *batch) add(s *Store, sl *slot, e *entry, now int64, w Collector) {
 	r.Policy = e.policy()
 	r.Strict = e.strict()
 	r.Spec = *s.specs.at(e.bits)
-	r.Bases = convertBases[Base](s.basesOf(sl, e))
+	r.Bases = convertBases[Base](s.Gaps.basesOf(sl, e))
 	r.Terms = s.specs.record(e.bits).plainTerms
 	sl.load(e, &r.Bucket)
 	if log := r.Bucket.Log; log != nil {
@@ -211,7 +148,7 @@ func (b *batch) add(s *Store, sl *slot, e *entry, now int64, w Collector) {
 	}
 	if r.Bucket.Reservations != nil {
 		r.Bucket.Reservations = b.copyIDs(sl.extra(e).rare, r.Spec, now, w)
-		r.Receipts = s.receiptsOf(sl, e, r.Bucket.Reservations)
+		r.Receipts = s.Gaps.receiptsOf(sl, e, r.Bucket.Reservations)
 		b.work += (len(r.Bucket.Reservations.InFlight()) + len(r.Bucket.Reservations.Ended())) / logPerWork
 	}
 }
@@ -236,10 +173,10 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 		switch {
 		case r.All:
 			s.deleteIf(&s.slots[slot%Slots], new(yield.Slice), func(*entry) bool { return true })
-			s.markResync(&s.slots[slot%Slots], collectors)
+			s.Changes.markResync(&s.slots[slot%Slots], collectors)
 		case r.Gone || r.unused(now):
 			s.uninstall(s.locateRecord(slot, r), collectors)
-		case kinds[r.kind()].evict == first && !s.hasRoomFor(r, r.mostBytes()):
+		case kinds[r.kind()].evict == first && !s.Evictor.hasRoomFor(r, r.mostBytes()):
 			s.uninstall(s.locateRecord(slot, r), collectors) // its older state would be wrong
 		default:
 			reduction, ok := s.install(s.locateRecord(slot, r), r, now, collectors)
@@ -253,7 +190,7 @@ func (s *Store) Install(slot uint16, records []Record, now int64, source Collect
 	if lost {
 		s.Lose(slot, now)
 	}
-	s.noteSecrets(slot, records)
+	s.Labels.noteSecrets(slot, records)
 	return dropped, units
 }
 
@@ -292,7 +229,7 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 		r.Bucket = account.CloneBucket(r.Spec, r.Bucket, now)
 	}
 	reserved := r.mostBytes()
-	if (s.specs.nearlyFull() || !s.memory.reserve(reserved)) && !s.reserveFor(&at, r, now) {
+	if (s.specs.nearlyFull() || !s.memory.reserve(reserved)) && !s.Evictor.reserveFor(&at, r, now) {
 		return 0, false
 	}
 	sl := at.slot
@@ -304,7 +241,7 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 	q.bucket, q.fullIn = r.Bucket, limit.FullIn(r.Spec, &r.Bucket, now)
 	remained, grown := r.Spec.Capacity(), int64(0)
 	e := sl.find(&q.address)
-	spec := s.specOf(r, e)
+	spec := s.specs.keyOf(r, e)
 	if e == nil {
 		if len(sl.deleted) > 0 { // the source may yet read a deletion of this key, so the record must follow that
 			collectors = s.collect
@@ -312,49 +249,41 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 		e, grown = s.insertEntry(&q.change, spec, collectors)
 	} else {
 		if account.MayFollow(&r.Spec, &r.Bucket, e.a) && (at.kind == bucketKind || at.kind == keptKind) {
-			s.reportEmptied(sl, e, collectors)
-			s.edit(&at, now, func(a *loaded) { a.CloseBefore(a.tally(&at), r.count()) })
+			s.Changes.reportEmptied(sl, e, collectors)
+			s.Accounts.edit(&at, now, func(a *loaded) { a.CloseBefore(a.tally(&at), r.count()) })
 		}
 		remained = s.peek(e, &q, limit.Request{}).Remaining
 		grown = s.overwrite(e, &q.change)
-		s.markDirty(sl, e, collectors)
+		s.Changes.markDirty(sl, e, collectors)
 	}
 	if s.memory.adjust(grown - reserved); e == nil {
 		return 0, false
 	}
-	s.memory.adjust(s.setSpec(e, spec))
+	s.memory.adjust(s.specs.assign(e, spec))
 	e.bits |= installedFlag
-	s.noteInFlight(&at, &r.Bucket)
+	s.Accounts.noteInFlight(&at, &r.Bucket)
 	if !sl.replica && r.Policy && policy.KeepsPrevious(r.Spec) {
-		s.arrived.add(sl.number)
+		s.Plans.arrived.add(sl.number)
 	}
-	s.setBases(sl, e, convertBases[account.Base](r.Bases))
+	s.Gaps.setBases(sl, e, convertBases[account.Base](r.Bases))
 	for _, receipt := range r.Receipts {
-		s.storeReceipt(&at, receipt)
+		s.Gaps.storeReceipt(&at, receipt)
 	}
 	if kinds[at.kind].sweep == withGaps {
-		s.ensureGaps(sl) // so that SetGaps looks for it
+		s.Gaps.ensure(sl) // so that Gaps.Set looks for it
 	}
 	return max(remained-limit.Remaining(r.Spec, &r.Bucket, now), 0), true
-}
-
-// specOf returns the spec and the terms of r, which replaces e if that is not nil. Most records have the terms of their entry.
-func (s *Store) specOf(r *Record, e *entry) specKey {
-	if e != nil && r.Terms != nil && s.specs.terms(e.bits) == *r.Terms {
-		return specKey{r.Spec, s.specs.record(e.bits).terms}
-	}
-	return specKey{r.Spec, internTerms(r.Terms)}
 }
 
 // overwrite gives e the bucket of c, and keeps the ended request IDs that this lacks. The caller must add grown to
 // the memory account.
 func (s *Store) overwrite(e *entry, c *change) (grown int64) {
-	grown, ids := -c.slot.bytes(e), s.idBytesOf(c.slot, e)
+	grown, ids := -c.slot.bytes(e), s.ids.bytesOf(c.slot, e)
 	if old := c.slot.extra(e).reservations(); old != nil && c.bucket.Reservations != nil {
 		old.Merge(c.spec, c.bucket.Reservations, c.now)
 		c.bucket.Reservations = old
 	}
-	s.shedder.count(idBytes(&c.spec, &c.bucket) - ids)
+	s.ids.count(idBytes(&c.spec, &c.bucket) - ids)
 	e.setStrict(c.strict)
 	c.slot.putCharged(e, &c.bucket, c.now, c.fullIn)
 	return grown + newBytes(len(c.key), &c.bucket)
@@ -363,4 +292,30 @@ func (s *Store) overwrite(e *entry, c *change) (grown int64) {
 // mostBytes returns the memory that r takes if its key and its spec are new.
 func (r *Record) mostBytes() int64 {
 	return newBytes(len(r.Key), &r.Bucket) + specBytes + bytesOfBases(r.Bases)
+}
+
+// A slot can be a replica: another node owns it, and this node takes it over if the owner fails.
+// Replica buckets are stored, swept and written to disk like all others, but Len, Scan,
+// CountInSlot, KeysInSlot and Flush skip them. If memory is full, they are evicted before the
+// buckets of their rank.
+
+// SetCopy sets whether the slot is a replica of a slot that another node owns.
+func (s *Store) SetCopy(slot uint16, replica bool) {
+	sl := &s.slots[slot%Slots]
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if sl.replica == replica {
+		return
+	}
+	s.Evictor.evictedSlots.remove(slot)
+	keys, policies := int64(sl.keys-sl.policies), int64(sl.policies)
+	s.keyCounter(sl, false).Add(-keys)
+	s.keyCounter(sl, true).Add(-policies)
+	sl.replica = replica
+	s.Evictor.relist(sl)
+	if !replica {
+		s.Plans.arrived.add(sl.number)
+	}
+	s.keyCounter(sl, false).Add(keys)
+	s.keyCounter(sl, true).Add(policies)
 }

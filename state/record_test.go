@@ -15,8 +15,8 @@ func collect(w Collector) func(*Config) { return func(c *Config) { c.Collect = w
 
 // replicate applies the collector's unread changes to mirror, and returns the number of records.
 func replicate(s, mirror *Store, w Collector, now int64) (records int) {
-	s.ChangedSlots(w, func(slot uint16) {
-		s.Changed(w, slot, now, func(lossAt int64, batch []Record) {
+	s.Changes.ChangedSlots(w, func(slot uint16) {
+		s.Changes.Changed(w, slot, now, func(lossAt int64, batch []Record) {
 			records += len(batch)
 			mirror.Lose(slot, lossAt)
 			mirror.Install(slot, batch, now, 0)
@@ -36,7 +36,7 @@ func TestManyOrFewChanged(t *testing.T) {
 					mustDecide(t, s, fmt.Sprint("{t}", i), perMinute, take(1), start)
 				}
 			}
-			s.ExpectChanged(w, []uint16{slot, slot + 1})
+			s.Changes.Expect(w, []uint16{slot, slot + 1})
 			if n := replicate(s, mirror, w, start); n != changed {
 				t.Errorf("collector %d: %d records of %d buckets that changed", w, n, changed)
 			}
@@ -68,7 +68,7 @@ func content(s *Store, slots []uint16, now int64) map[string]string {
 		sl.ascend(func(_ uint64, e *entry) bool {
 			spec := *s.specs.at(e.bits)
 			state := bucketText(spec, sl.bucket(e), now)
-			isNew := s.fullIn(sl, e, now) == 0
+			isNew := s.specs.fullIn(sl, e, now) == 0
 			if e.strict() && sl.lossAt != 0 {
 				missing := limit.Spent(spec, sl.lossAt)
 				bothFull := isNew && limit.FullIn(spec, &missing, now) == 0
@@ -172,7 +172,7 @@ func TestRecordsReproduceStore(t *testing.T) {
 				slot := Slot([]byte(keys.Draw(t, "key")))
 				s.Install(slot, []Record{{Gone: true, All: true}}, now, 0)
 			},
-			"resync":     func(t *rapid.T) { s.Anew(ForReplica, Slot([]byte(keys.Draw(t, "key")))) },
+			"resync":     func(t *rapid.T) { s.Changes.Anew(ForReplica, Slot([]byte(keys.Draw(t, "key")))) },
 			"copy":       func(t *rapid.T) { s.SetCopy(Slot([]byte(keys.Draw(t, "key"))), rapid.Bool().Draw(t, "replica")) },
 			"to disk":    func(*rapid.T) { replicate(s, disk, ForDisk, now) },
 			"to replica": func(*rapid.T) { replicate(s, replica, ForReplica, now) },
@@ -192,8 +192,8 @@ func TestRecordsReproduceStore(t *testing.T) {
 		if n := replicate(s, disk, ForDisk, now); n > 0 {
 			t.Errorf("%d records were reported twice", n)
 		}
-		if s.changes.bytes.Load() != 0 {
-			t.Errorf("unread deletions use %d bytes", s.changes.bytes.Load())
+		if s.Changes.bytes.Load() != 0 {
+			t.Errorf("unread deletions use %d bytes", s.Changes.bytes.Load())
 		}
 		checkStore(t, disk)
 	})
@@ -215,7 +215,7 @@ func TestDenialsAndPeeksAreNotChanges(t *testing.T) {
 	if _, _, _, err := s.Refund([]byte("k"), 0, start); err != nil {
 		t.Fatal(err)
 	}
-	s.ChangedSlots(ForDisk, func(slot uint16) { t.Errorf("slot %d changed", slot) })
+	s.Changes.ChangedSlots(ForDisk, func(slot uint16) { t.Errorf("slot %d changed", slot) })
 }
 
 func TestNoTrackingWithoutCollectors(t *testing.T) {
@@ -225,9 +225,9 @@ func TestNoTrackingWithoutCollectors(t *testing.T) {
 		mustDecide(t, s, string(key[:]), perMinute, take(1), start)
 		s.Reset(key[:], start)
 	}
-	s.ChangedSlots(anyCollector, func(slot uint16) { t.Errorf("slot %d changed", slot) })
-	if s.changes.bytes.Load() != 0 {
-		t.Errorf("deleted keys use %d bytes", s.changes.bytes.Load())
+	s.Changes.ChangedSlots(anyCollector, func(slot uint16) { t.Errorf("slot %d changed", slot) })
+	if s.Changes.bytes.Load() != 0 {
+		t.Errorf("deleted keys use %d bytes", s.Changes.bytes.Load())
 	}
 }
 
@@ -244,13 +244,13 @@ func TestManyDeletionsAreBounded(t *testing.T) {
 	for i := range n {
 		s.Reset(key(i), start)
 	}
-	if s.changes.bytes.Load() > maxDeletedBytes {
-		t.Errorf("deleted keys use %d bytes", s.changes.bytes.Load())
+	if s.Changes.bytes.Load() > maxDeletedBytes {
+		t.Errorf("deleted keys use %d bytes", s.Changes.bytes.Load())
 	}
 	replicate(s, mirror, ForDisk, start)
 	sameContent(t, "mirror", mirror, s, []uint16{Slot(key(0))}, start)
-	if mirror.Len() != 1 || s.changes.bytes.Load() != 0 {
-		t.Errorf("%d keys, %d bytes", mirror.Len(), s.changes.bytes.Load())
+	if mirror.Len() != 1 || s.Changes.bytes.Load() != 0 {
+		t.Errorf("%d keys, %d bytes", mirror.Len(), s.Changes.bytes.Load())
 	}
 }
 
@@ -264,7 +264,7 @@ func TestSweptRefundIsReported(t *testing.T) {
 	if refunded, _, _, err := s.Refund([]byte("k"), 10, start); refunded != 10 || err != nil {
 		t.Fatalf("%d refunded: %v", refunded, err)
 	}
-	s.changes.bytes.Store(maxDeletedBytes)
+	s.Changes.bytes.Store(maxDeletedBytes)
 	if r := s.Sweep(start+day, Slots); r.Deleted != 1 {
 		t.Fatalf("%d swept", r.Deleted)
 	}
@@ -370,7 +370,7 @@ func TestChangesConcurrently(t *testing.T) {
 			switch r.IntN(10) {
 			case 0:
 				if r.IntN(20) == 0 {
-					s.evict(start, requester{})
+					s.Evictor.evict(start, requester{})
 				}
 				s.Reset(key, start)
 			case 1:
@@ -422,7 +422,7 @@ func TestInstallReportsUnits(t *testing.T) {
 		now += row.after
 		mustDecide(t, s, "a", row.spec, take(row.cost), now)
 		got := int64(0)
-		s.Changed(ForReplica, slot, now, func(_ int64, batch []Record) {
+		s.Changes.Changed(ForReplica, slot, now, func(_ int64, batch []Record) {
 			_, units := mirror.Install(slot, batch, now, 0)
 			got += units
 		})

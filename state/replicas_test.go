@@ -96,7 +96,7 @@ func TestStrictReplicasAreEvicted(t *testing.T) {
 func TestAnew(t *testing.T) {
 	s, mirror := newStore(t, collect(ForReplica)), newStore(t)
 	slot := Slot([]byte("{t}"))
-	s.Anew(ForReplica, slot)
+	s.Changes.Anew(ForReplica, slot)
 	for i := range 1000 {
 		key := fmt.Sprintf("{t}%d", i)
 		mustDecide(t, s, key, perMinute, take(1), start)
@@ -104,7 +104,7 @@ func TestAnew(t *testing.T) {
 			s.Reset([]byte(key), start)
 		}
 	}
-	tracked := s.changes.bytes.Load() != 0
+	tracked := s.Changes.bytes.Load() != 0
 	s.slots[slot].ascend(func(_ uint64, e *entry) bool {
 		tracked = tracked || s.slots[slot].dirtyFor(e)&ForReplica != 0
 		return true
@@ -123,14 +123,14 @@ func TestRest(t *testing.T) {
 	s, mirror := newStore(t, collect(ForReplica)), newStore(t)
 	slot := Slot([]byte("{t}"))
 	mustDecide(t, s, "{t}before", perMinute, take(1), start)
-	s.Rest(ForReplica, slot)
+	s.Changes.Rest(ForReplica, slot)
 	mustDecide(t, s, "{t}after", perMinute, take(1), start)
 	s.Reset([]byte("{t}before"), start)
-	s.ChangedSlots(ForReplica, func(slot uint16) { t.Errorf("slot %d is visited", slot) })
-	if s.changes.bytes.Load() != 0 {
+	s.Changes.ChangedSlots(ForReplica, func(slot uint16) { t.Errorf("slot %d is visited", slot) })
+	if s.Changes.bytes.Load() != 0 {
 		t.Error("a deletion was tracked after Rest")
 	}
-	s.Anew(ForReplica, slot)
+	s.Changes.Anew(ForReplica, slot)
 	if n := replicate(s, mirror, ForReplica, start); n != 2 { // one record clears the slot, then one key
 		t.Errorf("%d records, want 2", n)
 	}
@@ -150,7 +150,7 @@ func BenchmarkChanged(b *testing.B) {
 				charge(i)
 			}
 			gather := func() {
-				s.ChangedSlots(w, func(slot uint16) { s.Changed(w, slot, start, func(int64, []Record) {}) })
+				s.Changes.ChangedSlots(w, func(slot uint16) { s.Changes.Changed(w, slot, start, func(int64, []Record) {}) })
 			}
 			gather()
 			for n := 0; b.Loop(); n++ {

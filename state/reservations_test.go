@@ -23,7 +23,7 @@ func TestIDsSurviveSweepsAndCopies(t *testing.T) {
 		spec := limit.Spec{Limit: 20, Window: 30 * second, Burst: 20, Algorithm: rapid.SampledFrom(algorithms).Draw(t, "algorithm")}
 		var model limit.Bucket
 		send := func() {
-			stores[0].Changed(ForReplica, slot, now, func(_ int64, batch []Record) { stores[1].Install(slot, batch, now, ForReplica) })
+			stores[0].Changes.Changed(ForReplica, slot, now, func(_ int64, batch []Record) { stores[1].Install(slot, batch, now, ForReplica) })
 		}
 		for range 100 {
 			switch rapid.IntRange(0, 9).Draw(t, "step") {
@@ -59,7 +59,7 @@ func TestEndedIDsAreCopiedOnce(t *testing.T) {
 	s, copied := newStore(t, collect(ForReplica)), 0
 	for id := range uint64(100) {
 		mustDecide(t, s, "k", perYear, limit.Request{Cost: 1, ID: id + 1, End: true}, start)
-		s.Changed(ForReplica, Slot([]byte("k")), start, func(_ int64, batch []Record) {
+		s.Changes.Changed(ForReplica, Slot([]byte("k")), start, func(_ int64, batch []Record) {
 			copied += len(batch[0].Bucket.Reservations.Ended())
 		})
 	}
@@ -159,7 +159,7 @@ func TestIDsEvictNoCount(t *testing.T) {
 			used += 1e6 - mustDecide(t, s, fmt.Sprint("k", key), spec, take(0), start+1e9).Remaining
 		}
 		canceled := mustDecide(t, s, "reserved", spec, limit.Request{ID: 1, End: true}, start+1e9)
-		if evicted := s.counters.evictedNotFull.Load(); evicted > 0 || used != requests || canceled.Remaining != 1e6 {
+		if evicted := s.evictedNotFull.Load(); evicted > 0 || used != requests || canceled.Remaining != 1e6 {
 			t.Errorf("%d keys: %d were evicted, %d units are used, and the reservation ends with %+v", keys, evicted, used, canceled)
 		}
 		checkStore(t, s)
@@ -213,7 +213,7 @@ func TestFloodOfIDs(t *testing.T) {
 				if used := s.memory.used.Load(); used > memory || err != nil && !errors.Is(err, ErrNoRoom) {
 					t.Fatalf("%d keys, mode %d, ID %d: %d bytes used, error %v", keys, mode, i, used, err)
 				}
-				if err != nil || out[0].Allowed == 0 || s.counters.evictedNotFull.Load() > 50 {
+				if err != nil || out[0].Allowed == 0 || s.evictedNotFull.Load() > 50 {
 					break // the store has no memory for more request IDs
 				}
 			}

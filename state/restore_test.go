@@ -14,7 +14,7 @@ func restoreSlot(t *testing.T, s, from *Store, slot uint16, now int64, o Restore
 	t.Helper()
 	from.Records(slot, start, func(_ int64, records []Record) {
 		for _, r := range records {
-			outcome, err := s.Restore(slot, r, now, o)
+			outcome, err := s.Accounts.Restore(slot, r, now, o)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -126,7 +126,7 @@ func TestRestoreEndsNoPenalty(t *testing.T) {
 			if !bytes.HasPrefix(r.Key, []byte(kinds[penaltyKind].prefix)) {
 				continue
 			}
-			if outcome, err := s.Restore(a.Slot, r, now, RestoreOptions{}); outcome != RestoreKept || err != nil {
+			if outcome, err := s.Accounts.Restore(a.Slot, r, now, RestoreOptions{}); outcome != RestoreKept || err != nil {
 				t.Errorf("outcome %d, %v", outcome, err)
 			}
 		}
@@ -141,7 +141,7 @@ func TestRestoreEvictsNothing(t *testing.T) {
 	restored := int64(0)
 	for ; restored < 100; restored++ {
 		r := Record{Key: fmt.Append(nil, "k", restored), Spec: perYear, Bucket: limit.Spent(perYear, start)}
-		if _, err := s.Restore(Slot(r.Key), r, start, RestoreOptions{}); errors.Is(err, ErrNoRoom) {
+		if _, err := s.Accounts.Restore(Slot(r.Key), r, start, RestoreOptions{}); errors.Is(err, ErrNoRoom) {
 			break
 		}
 	}
@@ -160,8 +160,8 @@ func TestRestoreOfANewBucketAgreesWithItsAccount(t *testing.T) {
 				limit.Decide(spec, spec, &r.Bucket, start, take(50))
 				slot, now := Slot(r.Key), start+age
 				short, plain := newStore(t, collect(ForDisk)), newStore(t)
-				got, err1 := short.Restore(slot, r, now, RestoreOptions{})
-				want, err2 := plain.restoreAccount(new(plain.locateRecord(slot, &r)), &r, now, RestoreOptions{})
+				got, err1 := short.Accounts.Restore(slot, r, now, RestoreOptions{})
+				want, err2 := plain.Accounts.restoreAccount(new(plain.locateRecord(slot, &r)), &r, now, RestoreOptions{})
 				if err := errors.Join(err1, err2); err != nil || got != want {
 					t.Fatalf("%+v after %d ns: outcome %d, want %d (%v)", r, age, got, want, err)
 				}

@@ -20,8 +20,8 @@ type sample struct {
 	best [maxEvicted]candidate // the cheapest candidates, in ascending order
 }
 
-func (s *Store) newSample(at level, now int64, req requester) *sample {
-	return &sample{store: s, now: now, req: req, rank: rank(at / 2), from: &s.pools[at]}
+func (ev *Evictor) newSample(at level, now int64, req requester) *sample {
+	return &sample{store: ev.store, now: now, req: req, rank: rank(at / 2), from: &ev.pools[at]}
 }
 
 // begin adds about n candidates from other slots than the requester's, which is always searched. Otherwise a flood of
@@ -107,7 +107,7 @@ func (p *sample) addSlot(sl *slot, n int) {
 	if lowest > p.rank {
 		p.from.remove(sl.number)
 		if sl.keys > 0 {
-			p.store.pools[sl.level(lowest)].add(sl.number)
+			p.store.Evictor.pools[sl.level(lowest)].add(sl.number)
 		}
 	}
 	if p.full > 0 {
@@ -118,13 +118,13 @@ func (p *sample) addSlot(sl *slot, n int) {
 // examine deletes an entry if it is full, or else adds it if it is a candidate. It returns the entry's rank.
 func (p *sample) examine(sl *slot, it item) rank {
 	s, e := p.store, sl.at(it.number())
-	cost, r, ok := s.evictable(sl, e, p.now)
+	cost, r, ok := s.Evictor.evictable(sl, e, p.now)
 	switch {
 	case r > p.rank, sl == p.req.slot && it.pos() == p.req.hash>>posShift:
 		return r
 	case cost == 0:
 		s.deleteEntry(sl, uint64(it), e)
-		s.counters.evictedFull.Add(1)
+		s.Evictor.evictedFull.Add(1)
 		p.full++
 	case ok && p.candidates >= len(p.best) && cost > p.best[len(p.best)-1].cost: // saves describing it
 		p.candidates++

@@ -37,7 +37,7 @@ func (s *Store) Scan(cursor uint64, count int, now int64, visit func(key []byte)
 
 // visitKeys is scanSlot for up to about n keys that are not full.
 func (s *Store) visitKeys(sl *slot, pos uint64, n int, now int64, visit func([]byte)) (next uint64, more bool, examined int) {
-	isUsed := func(e *entry) bool { return s.fullIn(sl, e, now) > 0 }
+	isUsed := func(e *entry) bool { return s.specs.fullIn(sl, e, now) > 0 }
 	standsForKey := func(e *entry) ([]byte, bool) { // the first of its used buckets does
 		key := e.kind().trim(e.key())
 		if e.bits&siblingFlag == 0 || !isUsed(e) {
@@ -93,9 +93,9 @@ func (s *Store) BytesInSlot(slot uint16) (n int64) {
 func (s *Store) ScanPolicies(
 	slot uint16, pos uint64, prefix []byte, now int64, visit func(key []byte, spec limit.Spec),
 ) (next uint64, more bool, examined int) {
-	sl := s.listedSlot(slot, pos, now)
+	sl := s.Kept.listedSlot(slot, pos, now)
 	return s.scanSlot(sl, true, pos, walkBatch, func(e *entry) ([]byte, bool) {
-		return e.key(), bytes.HasPrefix(e.key(), prefix) && s.fullIn(sl, e, now) > 0
+		return e.key(), bytes.HasPrefix(e.key(), prefix) && s.specs.fullIn(sl, e, now) > 0
 	}, visit)
 }
 
@@ -125,4 +125,21 @@ func (s *Store) scanSlot(
 		visit(b.records[i].Key, b.records[i].Spec)
 	}
 	return next, more, examined
+}
+
+// ScanPrevious is like ScanPolicies, for the buckets that have a previous window.
+func (s *Store) ScanPrevious(
+	slot uint16, pos uint64, prefix []byte, now int64, visit func(key []byte, spec limit.Spec),
+) (next uint64, more bool, examined int) {
+	sl := s.Kept.listedSlot(slot, pos, now)
+	return s.scanSlot(sl, true, pos, walkBatch, func(e *entry) ([]byte, bool) {
+		order := []kind{bucketKind, closedKind, earlierKind} // the first of these that is stored stands for the bucket
+		key, i := e.kind().bucketKey(e.key()), slices.Index(order, e.kind())
+		isStored := func(k kind) bool { return sl.find(new(s.locateKind(sl, k, key))) != nil }
+		if i < 0 || !bytes.HasPrefix(key, prefix) || slices.ContainsFunc(order[:i], isStored) {
+			return nil, false
+		}
+		a := s.Accounts.load(new(s.locatePolicy(slot, key)), now)
+		return key, len(a.EndedWindows(&a.Own().Tally)) > 0
+	}, visit)
 }

@@ -41,7 +41,7 @@ func (q *monthlyQuota) changeClient(change policy.RecordChange, now int64) {
 	q.view = q.view.WithRecords(records)
 }
 
-func (q *monthlyQuota) follow(now int64) { q.s.FollowSchedules(q.view, now) }
+func (q *monthlyQuota) follow(now int64) { q.s.Schedules.Follow(q.view, now) }
 
 func (q *monthlyQuota) decide(cost, now int64) limit.Decision {
 	rule, out := q.view.Get("p"), make([]limit.Decision, 1)
@@ -57,7 +57,7 @@ func (q *monthlyQuota) decide(cost, now int64) limit.Decision {
 // move replaces the store with one that has received its changes, as in a restart or a takeover.
 func (q *monthlyQuota) move(now int64) {
 	next := newStore(q.t, func(c *Config) { c.Collect = ForReplica })
-	q.s.Changed(ForReplica, 0, now, func(_ int64, records []Record) { next.Install(0, records, now, 0) })
+	q.s.Changes.Changed(ForReplica, 0, now, func(_ int64, records []Record) { next.Install(0, records, now, 0) })
 	q.s = next
 	q.follow(now)
 }
@@ -65,9 +65,9 @@ func (q *monthlyQuota) move(now int64) {
 // restore replaces the store with one that has loaded its backup, and has last seen the policies in seen.
 func (q *monthlyQuota) restore(seen *policy.View, now int64) {
 	next := newStore(q.t, func(c *Config) { c.Collect = ForReplica })
-	next.FollowSchedules(seen, now)
+	next.Schedules.Follow(seen, now)
 	q.s.RecordsAt(0, 0, now, func(_ int64, records []Record) {
-		if _, err := next.Restore(0, records[0], now, RestoreOptions{}); err != nil {
+		if _, err := next.Accounts.Restore(0, records[0], now, RestoreOptions{}); err != nil {
 			q.t.Fatal(err)
 		}
 	})
@@ -97,7 +97,7 @@ func TestVisitSparesNewerBuckets(t *testing.T) {
 	visited, begun := q.view, january(5)
 	q.anchorClient("2027-01-25T12:00", begun+int64(time.Millisecond))
 	q.decide(100, begun+int64(time.Millisecond))
-	q.s.FollowSchedules(visited, begun)
+	q.s.Schedules.Follow(visited, begun)
 	if d := q.decide(1, january(20)); d.Allowed != 0 {
 		t.Errorf("got %+v, want a denial until January 25", d)
 	}

@@ -124,9 +124,9 @@ func (s *Store) choose(c *change, all siblings, store bool) *entry {
 	if !store {
 		return nil
 	}
-	s.remove(&c.address)
+	s.Accounts.remove(&c.address)
 	if limit.FullIn(c.spec, c.inherited, c.now) > 0 && !s.specs.nearlyFull() {
-		s.write(&c.address, &account.Count{Spec: c.spec, Bucket: *c.inherited, Written: c.now, Arrived: true})
+		s.Accounts.write(&c.address, &account.Count{Spec: c.spec, Bucket: *c.inherited, Written: c.now, Arrived: true})
 	}
 	return sl.find(&c.address)
 }

@@ -45,14 +45,14 @@ func TestCopiesFindBucketsByTheirLimits(t *testing.T) {
 		"merge": {func(g *gapTest, failed slotCopy) { g.merge(failed, failed) }, 10, 22, 70},
 		"restore": {func(g *gapTest, failed slotCopy) {
 			for _, r := range failed.records {
-				if _, err := g.Restore(g.slot, r, g.now, RestoreOptions{}); err != nil {
+				if _, err := g.Accounts.Restore(g.slot, r, g.now, RestoreOptions{}); err != nil {
 					g.Fatal(err)
 				}
 			}
 		}, 10, 20, 40},
 		"add": {func(g *gapTest, failed slotCopy) {
 			for _, r := range failed.records {
-				if err := g.Add(g.slot, &r, g.now); err != nil {
+				if err := g.Accounts.Add(g.slot, &r, g.now); err != nil {
 					g.Fatal(err)
 				}
 			}
@@ -82,7 +82,7 @@ func TestCopiesFindBucketsByTheirLimits(t *testing.T) {
 			g.expectUsed(hourly, c.hourly)
 			g.expectUsed(daily, c.daily)
 			g.expectUsed(monthly, c.monthly)
-			g.SetGaps(g.slot, nil, g.now)
+			g.Gaps.Set(g.slot, nil, g.now)
 			checkStore(t, g.Store)
 		})
 	}
@@ -101,7 +101,7 @@ func TestInheritedUnitsCountOnce(t *testing.T) {
 
 	unpaid := Record{Key: []byte("k"), Spec: per(10_000, day)}
 	limit.Count(unpaid.Spec, &unpaid.Bucket, g.now, 4)
-	if err := g.Add(g.slot, &unpaid, g.now); err != nil {
+	if err := g.Accounts.Add(g.slot, &unpaid, g.now); err != nil {
 		t.Fatal(err)
 	}
 	g.expectUsed(unpaid.Spec, 87)

@@ -1,7 +1,9 @@
 package state
 
 import (
+	"math/bits"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tidwall/btree"
 )
@@ -174,4 +176,66 @@ func (sl *slot) walkAll(pause func(), visit func(h uint64, e *entry)) {
 		}
 		sl.mu.Unlock()
 	}
+}
+
+// slotSet is a set of slots that is safe for concurrent use.
+type slotSet [Slots / 64]atomic.Uint64
+
+func (l *slotSet) add(slot uint16)      { l[slot/64].Or(1 << (slot % 64)) }
+func (l *slotSet) has(slot uint16) bool { return l[slot/64].Load()&(1<<(slot%64)) != 0 }
+func (l *slotSet) remove(slot uint16)   { l[slot/64].And(^(1 << (slot % 64))) }
+
+func (l *slotSet) isEmpty() bool {
+	_, found := l.after(0)
+	return !found
+}
+
+func (l *slotSet) each(visit func(slot uint16)) {
+	for i := range l {
+		for word := l[i].Load(); word != 0; word &= word - 1 {
+			visit(uint16(i*64 + bits.TrailingZeros64(word)))
+		}
+	}
+}
+
+// after returns the next slot of the set, which continues at its beginning, or false if it is empty.
+func (l *slotSet) after(slot uint32) (next uint32, ok bool) {
+	for next = slot + 1; next <= slot+Slots; next += 64 - next%64 {
+		if word := l[next%Slots/64].Load() >> (next % 64); word != 0 {
+			return (next + uint32(bits.TrailingZeros64(word))) % Slots, true
+		}
+	}
+	return 0, false
+}
+
+// compact moves entries out of chunks with many holes, so that those chunks are released.
+// It does a limited amount of work, and reports whether more is left. sl must be locked, and the
+// caller must not use the slot's entries afterwards, because they may have moved.
+func (s *Store) compact(sl *slot) (more bool) {
+	var buf [chunkBytes / entryBytes]*entry
+	for work := 0; sl.readers == 0 && sl.wasteful(); work++ {
+		if work >= walkBatch {
+			return true
+		}
+		for _, e := range sl.nextToEmpty(buf[:0]) {
+			s.move(sl, e)
+			work++
+		}
+	}
+	return false
+}
+
+// move replaces old with a copy in another chunk. The caller must move all entries of old's chunk.
+func (s *Store) move(sl *slot, old *entry) {
+	at := s.locateEntry(sl, old)
+	sl.chunks[old.chunk].vacant = 0
+	e := sl.insert(&at)
+	e.counts = old.counts
+	sl.setExtra(e, sl.extra(old))
+	s.Changes.markDirty(sl, e, sl.dirtyFor(old))
+	sl.redirectTakes(old, e)
+	s.Gaps.setBases(sl, e, s.Gaps.basesOf(sl, old))
+	s.Gaps.setBases(sl, old, nil)
+	sl.remove(at.hash, old)
+	sl.open = e.chunk
 }

@@ -188,3 +188,40 @@ func (t *specTable) compact() {
 	maps.Copy(ids, t.ids)
 	t.ids, t.peak = ids, len(ids)
 }
+
+// assign gives e another spec, unless the spec table is full. The caller must add grown to the memory account.
+func (t *specTable) assign(e *entry, next specKey) (grown int64) {
+	if t.record(e.bits).specKey == next {
+		return 0
+	}
+	id, grown, ok := t.acquire(next)
+	if ok {
+		grown -= t.release(e.bits)
+		e.bits = e.bits&^(maxSpecs-1)&^termsFlag | id | next.flag()
+	}
+	return grown
+}
+
+// keyOf returns the spec and the terms of r, which replaces e if that is not nil. Most records have the terms of their entry.
+func (t *specTable) keyOf(r *Record, e *entry) specKey {
+	if e != nil && r.Terms != nil && t.terms(e.bits) == *r.Terms {
+		return specKey{r.Spec, t.record(e.bits).terms}
+	}
+	return specKey{r.Spec, internTerms(r.Terms)}
+}
+
+// keepsTerms reports whether e, which has c's spec, has the same terms after c.
+func (t *specTable) keepsTerms(c *change, e *entry) bool {
+	if e.bits&termsFlag == 0 {
+		return c.by == nil
+	}
+	return c.bucket.A == e.a && t.record(e.bits).plainTerms.Fit(c.by, &c.spec, c.bucket.B)
+}
+
+// fullIn returns the nanoseconds until e's bucket is full, or 0 if it is full now or e is nil.
+func (t *specTable) fullIn(sl *slot, e *entry, now int64) int64 {
+	if e == nil {
+		return 0
+	}
+	return limit.FullIn(*t.at(e.bits), new(sl.bucket(e)), now)
+}

@@ -1,17 +1,8 @@
 package state
 
-import "sync/atomic"
-
-// counters holds the cumulative event counts that Stats reports.
-type counters struct {
-	evictedFull      atomic.Int64
-	evictedNotFull   atomic.Int64
-	evictedReplicas  atomic.Int64
-	evictedCustomers atomic.Int64
-	noRoom           atomic.Int64
-	swept            atomic.Int64
-	conversions      atomic.Int64
-}
+import (
+	"github.com/rlserver/rlserver/internal/base/topk"
+)
 
 // Stats describes a store's current contents and its activity since New.
 type Stats struct {
@@ -43,14 +34,48 @@ func (s *Store) Stats() Stats {
 		MemoryBytes:    s.memory.used.Load(),
 		MaxMemory:      s.memory.max.Load(),
 		Specs:          int64(s.specs.count.Load()),
-		EvictedFull:    s.counters.evictedFull.Load(),
-		EvictedNotFull: s.counters.evictedNotFull.Load(),
-		EvictedCopies:  s.counters.evictedReplicas.Load(),
-		NoRoom:         s.counters.noRoom.Load(),
-		Swept:          s.counters.swept.Load(),
+		EvictedFull:    s.Evictor.evictedFull.Load(),
+		EvictedNotFull: s.Evictor.evictedNotFull.Load(),
+		EvictedCopies:  s.Evictor.evictedReplicas.Load(),
+		NoRoom:         s.noRoom.Load(),
+		Swept:          s.swept.Load(),
 		Sweeps:         int64(s.sweepNext.Load() / Slots),
-		Conversions:    s.counters.conversions.Load(),
+		Conversions:    s.conversions.Load(),
 
-		EvictedCustomers: s.counters.evictedCustomers.Load(),
+		EvictedCustomers: s.Evictor.evictedCustomers.Load(),
 	}
+}
+
+// TopKind selects the count by which RL.TOP ranks keys.
+type TopKind uint8
+
+// The counts by which Top can rank keys.
+const (
+	TopAsked  TopKind = iota // all requests, allowed or denied
+	TopDenied                // requests that were denied
+	topKinds
+)
+
+// TopKey is a key and its number of requests, as returned by Top.
+type TopKey struct {
+	Key   string
+	Count int64 // an estimate that never exceeds the true number
+}
+
+// Top returns the n keys with the most requests or denials in the last one to two minutes, in
+// descending order. Only a few hundred keys are tracked. Peeks and requests of cost 0 do not count.
+func (s *Store) Top(kind TopKind, n int, now int64) (top []TopKey) {
+	if kind >= topKinds {
+		return nil
+	}
+	for _, k := range s.top.List(topk.Kind(kind), n, now) {
+		top = append(top, TopKey(k))
+	}
+	return top
+}
+
+// NoteDenied adds n denials of key to the statistics of Top. It is for requests that another node
+// denied from its denial cache, without asking this node.
+func (s *Store) NoteDenied(key []byte, n, now int64) {
+	s.top.CountDenied(s.hash(key), key, n, now)
 }

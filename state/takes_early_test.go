@@ -48,11 +48,11 @@ func TestEarlyChargeEvictsNothing(t *testing.T) {
 func TestNoEarlyChargeDuringAGap(t *testing.T) {
 	s := newStore(t)
 	a := ask("a", perYear)
-	s.SetGaps(a.Slot, []uint64{2}, start)
+	s.Gaps.Set(a.Slot, []uint64{2}, start)
 	if takeEarly(t, s, 1, start, a) || remaining(s, a, start) != 1000 {
 		t.Errorf("%d units remain during the gap, want only a peek", remaining(s, a, start))
 	}
-	s.SetGaps(a.Slot, nil, start)
+	s.Gaps.Set(a.Slot, nil, start)
 	if !takeEarly(t, s, 2, start, a) || remaining(s, a, start) != 999 {
 		t.Errorf("%d units remain after the gap, want an early charge", remaining(s, a, start))
 	}

@@ -157,7 +157,7 @@ func (o *BackupOwner) restore(r *wire.Reader, used usedSlots) ([]byte, error) {
 func (o *BackupOwner) restoreSection(section *snapshot.Slot, options backup.Options, report *backup.Report) error {
 	now := o.now()
 	for _, record := range section.Records {
-		outcome, err := o.buckets.Restore(section.Slot, record, now, options)
+		outcome, err := o.buckets.Accounts.Restore(section.Slot, record, now, options)
 		if err != nil {
 			return errMemoryFull
 		}

@@ -37,7 +37,7 @@ func (c *Copies) SetGaps(slot uint16, version uint64, gaps raftfsm.Gaps, awaited
 	defer c.mu.Unlock()
 	stamp, versions := c.copyStamp(slot), gaps.Versions()
 	if stamp.Version <= version { // newer buckets may have bases for a gap that the caller does not know yet
-		c.buckets.SetGaps(slot, versions, c.now())
+		c.buckets.Gaps.Set(slot, versions, c.now())
 	}
 	if !awaited {
 		c.filled[slot].Store(0)
@@ -113,7 +113,7 @@ func (c *Copies) Send(all []raftfsm.SlotVersion, send func(chunk []byte) error) 
 // copyStamp is stamp, but a replica that has evicted buckets counts as incomplete. So it hides no older copy.
 func (c *Copies) copyStamp(slot uint16) raftfsm.Stamp {
 	stamp := c.stamp(slot)
-	if c.buckets.Evicted(slot) {
+	if c.buckets.Evictor.Evicted(slot) {
 		stamp.Sequence |= raftfsm.Unfinished
 	}
 	return stamp
@@ -144,7 +144,7 @@ func (c *Copies) mergeSection(section *snapshot.Slot, admit func(slot uint16) (r
 	}
 	now := c.now()
 	for i := range section.Records {
-		if c.buckets.Merge(section.Slot, section.Version, &section.Records[i], now) != nil {
+		if c.buckets.Accounts.Merge(section.Slot, section.Version, &section.Records[i], now) != nil {
 			return errMemoryFull
 		}
 	}

@@ -49,7 +49,7 @@ func (h *Handover) Copy(all []raftfsm.SlotVersion) ([]byte, error) {
 			return nil, err
 		}
 		h.buckets.Records(sv.Slot, now, func(_ int64, records []state.Record) {
-			if !h.buckets.UsesLabels() { // a member is older than feature level 11
+			if !h.buckets.Labels.InUse() { // a member is older than feature level 11
 				dropOldIDs(records, now)
 			}
 			section.Records = records
@@ -159,7 +159,7 @@ func (h *Handover) replace(data []byte, epoch uint64, all []raftfsm.SlotVersion)
 		h.versions[sv.Slot].Store(sv.Version)
 		// Write the whole slot to disk again. While it was being received, it may have been journaled
 		// with version 0, which means "no data".
-		h.buckets.Anew(state.ForDisk, sv.Slot)
+		h.buckets.Changes.Anew(state.ForDisk, sv.Slot)
 	}
 	return nil
 }

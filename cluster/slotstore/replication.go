@@ -30,12 +30,12 @@ const maxResyncs = 64
 // Changed implements cluster.Counts. It calls visit for each slot with changes that have not been
 // sent to its replica yet.
 func (r *Replication) Changed(visit func(slot uint16)) {
-	r.buckets.ChangedSlots(state.ForReplica, visit)
+	r.buckets.Changes.ChangedSlots(state.ForReplica, visit)
 }
 
 // NextChange returns a channel that is closed when Changed may have one more slot. It lets the streams
 // of an idle node rest.
-func (r *Replication) NextChange() <-chan struct{} { return r.buckets.NextChange() }
+func (r *Replication) NextChange() <-chan struct{} { return r.buckets.Changes.Next() }
 
 // Gather implements cluster.Counts. It passes the changed buckets of the slots, or all their
 // buckets if resync is set, to send for the replica. skipped lists the slots whose local data has
@@ -54,7 +54,7 @@ func (r *Replication) Gather(all []raftfsm.SlotVersion, resync bool, send func(c
 			for j := range soon {
 				next[j] = soon[j].Slot
 			}
-			r.buckets.ExpectChanged(state.ForReplica, next[:len(soon)])
+			r.buckets.Changes.Expect(state.ForReplica, next[:len(soon)])
 		}
 		if !r.gather(&w, sv, resync) {
 			skipped = append(skipped, sv.Slot)
@@ -77,7 +77,7 @@ func (r *Replication) gather(w *chunkWriter, sv raftfsm.SlotVersion, resync bool
 	}
 	more := uint64(0)
 	if resync {
-		r.buckets.Anew(state.ForReplica, sv.Slot)
+		r.buckets.Changes.Anew(state.ForReplica, sv.Slot)
 		more = raftfsm.Unfinished
 	}
 	section := func(more uint64, records []state.Record) {
@@ -85,7 +85,7 @@ func (r *Replication) gather(w *chunkWriter, sv raftfsm.SlotVersion, resync bool
 			w.slot(&snapshot.Slot{Slot: sv.Slot, Version: sv.Version, Sequence: r.sequences[sv.Slot].Add(1) | more, Records: records})
 		}
 	}
-	r.buckets.Changed(state.ForReplica, sv.Slot, w.last, func(_ int64, records []state.Record) { section(more, records) })
+	r.buckets.Changes.Changed(state.ForReplica, sv.Slot, w.last, func(_ int64, records []state.Record) { section(more, records) })
 	if resync {
 		section(0, nil)
 	}
@@ -122,7 +122,7 @@ func (r *Replication) Follow(chunk []byte, epoch uint64, owned func(slot uint16,
 			news.Units += units
 		}
 	})
-	r.buckets.Lacking(maxResyncs, func(slot uint16) bool {
+	r.buckets.Evictor.Lacking(maxResyncs, func(slot uint16) bool {
 		lacks := owned(slot, r.versions[slot].Load())
 		if lacks {
 			missing = append(missing, slot)

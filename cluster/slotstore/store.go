@@ -27,7 +27,7 @@ type Store struct {
 // until a Persister has opened the files.
 func New(buckets *state.Store, now func() int64) *Store {
 	for slot := range uint16(state.Slots) {
-		buckets.Rest(state.ForReplica, slot) // track no changes for replicas: none exists yet
+		buckets.Changes.Rest(state.ForReplica, slot) // track no changes for replicas: none exists yet
 	}
 	return &Store{
 		loader:  loader{buckets: buckets, now: now, opened: make(chan struct{})},
@@ -72,7 +72,7 @@ func (s *Store) Prepare(slot uint16, is raftfsm.Slot) (lost cluster.Loss) {
 	if lost != cluster.LostNothing {
 		s.buckets.Lose(slot, max(s.now(), s.buckets.LossAt(slot)+1)) // the journal gets the new version with it
 	} else if had.Version == 0 {
-		s.buckets.Anew(state.ForDisk, slot) // on disk, version 0 would mean that this node has no copy
+		s.buckets.Changes.Anew(state.ForDisk, slot) // on disk, version 0 would mean that this node has no copy
 	}
 	return lost
 }
@@ -89,7 +89,7 @@ func (s *Store) Release(slot uint16, version, epoch uint64, isReplica bool) {
 	s.Load(slot)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.buckets.Rest(state.ForReplica, slot) // stop tracking changes: only a slot's owner replicates
+	s.buckets.Changes.Rest(state.ForReplica, slot) // stop tracking changes: only a slot's owner replicates
 	if s.empty[slot] {
 		return
 	}

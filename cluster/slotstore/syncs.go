@@ -67,7 +67,7 @@ func (p *Persister) timed(disk *snapshot.Disk, step func(now int64)) {
 
 // hasChanges reports whether a bucket has changed since the journal has taken its slot's changes.
 func (p *Persister) hasChanges() (changed bool) {
-	p.slots.buckets.ChangedSlots(state.ForDisk, func(uint16) { changed = true })
+	p.slots.buckets.Changes.ChangedSlots(state.ForDisk, func(uint16) { changed = true })
 	return changed
 }
 

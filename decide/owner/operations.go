@@ -71,10 +71,10 @@ func (o *Refund) run(s *Store, now int64) (err error) {
 func (o *Refund) refundPolicy(s *Store, now int64) (err error) {
 	var plan policy.Plan
 	if policy.KeepsPrevious(o.Ref.Spec) {
-		plan = s.All.Bill(o.Ref.Slot, o.Ref.Key, now).Current.Plan
+		plan = s.All.Accounts.Bill(o.Ref.Slot, o.Ref.Key, now).Current.Plan
 	}
 	o.Returned, o.Remaining, o.Found, err = s.Buckets.RefundPolicy(o.Ref.Slot, o.Ref.Key, o.Units, now)
-	s.All.RefundContender(&o.Ref, o.Returned, now)
+	s.All.Contenders.Refund(&o.Ref, o.Returned, now)
 	if !o.Found || plan.Limit == 0 {
 		return err
 	}
@@ -276,7 +276,7 @@ func (o *Bill) reply(c *codec) {
 }
 
 func (o *Bill) run(s *Store, now int64) error {
-	o.Bill = s.All.Bill(o.Ref.Slot, o.Ref.Key, now)
+	o.Bill = s.All.Accounts.Bill(o.Ref.Slot, o.Ref.Key, now)
 	return nil
 }
 
@@ -404,5 +404,5 @@ func (o *Charge) run(s *Store, now int64) error {
 	if record.Gone || record.Spec.Algorithm == limit.Concurrency || misplaced {
 		return ErrMalformed
 	}
-	return s.All.Add(o.Ref.Slot, record, now)
+	return s.All.Accounts.Add(o.Ref.Slot, record, now)
 }

@@ -107,7 +107,7 @@ func (c *dirCopy) mergeSlot(slot uint16, loaded, merged *state.Store, now int64)
 	}
 	return drain(loaded, slot, now, func(slot uint16, records []state.Record) error {
 		for _, r := range records {
-			if _, err := merged.Restore(slot, r, now, Options{}); err != nil {
+			if _, err := merged.Accounts.Restore(slot, r, now, Options{}); err != nil {
 				return err
 			}
 		}

@@ -66,7 +66,7 @@ func (r *Report) notef(format string, args ...any) {
 	r.Notes = append(r.Notes, fmt.Sprintf(format, args...))
 }
 
-// CountBucket counts an outcome of state.Store.Restore.
+// CountBucket counts an outcome of state.Accounts.Restore.
 func (r *Report) CountBucket(outcome state.RestoreOutcome, strict bool) {
 	switch outcome {
 	case state.RestoreAdded:

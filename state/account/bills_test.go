@@ -21,7 +21,7 @@ const (
 // follow lets a second pass, and the buckets follow their plans.
 func (o *owner) follow() {
 	o.now += second
-	o.FollowPlans(func() int64 { return o.now }, func(uint16) bool { return true })
+	o.Plans.Follow(func() int64 { return o.now }, func(uint16) bool { return true })
 }
 
 func (o *owner) plan(tier string) uint64 {
@@ -59,7 +59,7 @@ func (o *owner) passDate() {
 	o.follow()
 }
 
-func (o *owner) bill() account.Bill { return o.Bill(home, o.ask().Key, o.now) }
+func (o *owner) bill() account.Bill { return o.Accounts.Bill(home, o.ask().Key, o.now) }
 
 func meteredUntilJanuary(used int64) endedWindow {
 	return endedWindow{Start: january(20) - 31*day, End: january(20), Limit: 1000, Overage: 500, Used: used}
@@ -81,7 +81,7 @@ func TestBills(t *testing.T) {
 		}, "pro: 1200 of 1100, 100 over, overage 500"},
 		"an upgrade and a fallback": {func(o *owner) {
 			o.record("scale", billingDate)
-			o.must(o.Add(home, o.unpaid(7), o.now))
+			o.must(o.Accounts.Add(home, o.unpaid(7), o.now))
 		}, "scale: 1207 of 5000, 0 over, overage 9999"},
 		"an upgrade and a sender that lags": {func(o *owner) {
 			old := o.view
@@ -142,7 +142,7 @@ func TestBills(t *testing.T) {
 			late := o.unpaid(70)
 			o.plan("pro")
 			o.charge(7)
-			o.must(o.Add(home, late, o.now))
+			o.must(o.Accounts.Add(home, late, o.now))
 		}, "pro: 1277 of 1000, 7 over, overage 500"},
 		"a downgrade and a grant of the difference": {func(o *owner) {
 			o.plan("free")
@@ -222,7 +222,7 @@ func TestBillFollowsThePolicyOfTheCharge(t *testing.T) {
 			o.now += 31 * day
 			o.charge(1200)
 		},
-		"a fallback": func(o *owner) { o.must(o.Add(home, o.unpaid(1200), o.now)) },
+		"a fallback": func(o *owner) { o.must(o.Accounts.Add(home, o.unpaid(1200), o.now)) },
 		"a handover": func(o *owner) {
 			o.charge(1200)
 			o.load(o.copy())
@@ -330,7 +330,7 @@ func TestChangeInTheLastMomentIsBilled(t *testing.T) {
 // runBill runs a sequence of events, and compares the bill with the three rules. A copy that is still awaited at the
 // billing date returns after it.
 func runBill(o *owner, start *policy.View, sequence []string) {
-	o.SetGaps(home, nil, o.now)
+	o.Gaps.Set(home, nil, o.now)
 	o.load(nil)
 	o.now, o.view, o.before = january(11), start, o.before[:2]
 	o.follow()
@@ -393,7 +393,7 @@ func TestEndedGrantCountsOnce(t *testing.T) {
 		o.grant(50)
 		late := o.unpaid(7)
 		o.passDate()
-		o.must(o.Add(home, late, o.now))
+		o.must(o.Accounts.Add(home, late, o.now))
 		if w := o.bill().Ended[0]; w.Terms.Over(w.Used) != 157 {
 			t.Errorf("got %+v, want 157 units over", w)
 		}
@@ -413,7 +413,7 @@ func TestGrantThatTheOwnerLearnsLateCountsOnce(t *testing.T) {
 		},
 		"a fallback": func(o, sender *owner) {
 			o.charge(1200)
-			o.must(o.Add(home, sender.unpaid(7), o.now))
+			o.must(o.Accounts.Add(home, sender.unpaid(7), o.now))
 		},
 		"a handover": func(o, sender *owner) {
 			sender.charge(1207)

@@ -58,7 +58,7 @@ func newOwner(tb testing.TB, policies string) *owner {
 	o.record("pro", billingDate)
 	o.wait(second)
 	tb.Cleanup(func() {
-		o.SetGaps(home, nil, o.now)
+		o.Gaps.Set(home, nil, o.now)
 		o.load(nil)
 		if left := o.Stats(); left.MemoryBytes != 0 || left.Specs != 0 || left.PolicyKeys != 0 {
 			tb.Errorf("the emptied store has %+v", left)
@@ -129,7 +129,7 @@ func (o *owner) change(rules []*policy.Rule, record *policy.RecordChange, undoes
 
 func (o *owner) publish(view *policy.View) {
 	if o.view = view; !o.skipsPlans {
-		o.NotePlans(o.now)
+		o.Plans.Note(o.now)
 	}
 }
 
@@ -165,9 +165,9 @@ func (o *owner) undo(id uint64) {
 func (o *owner) wait(ns int64) {
 	for _, step := range []int64{1000, ns - 1000} {
 		o.now += step
-		o.TidyKept(o.now, func(uint16) bool { return true })
-		o.FollowSchedules(o.view, o.now)
-		o.FollowPlans(func() int64 { return o.now }, func(uint16) bool { return true })
+		o.Kept.Tidy(o.now, func(uint16) bool { return true })
+		o.Schedules.Follow(o.view, o.now)
+		o.Plans.Follow(func() int64 { return o.now }, func(uint16) bool { return true })
 		o.Sweep(o.now, state.Slots)
 	}
 }
@@ -210,7 +210,7 @@ func (o *owner) copy() (all []state.Record) {
 
 // changes returns what the replica has not read yet.
 func (o *owner) changes() (all []state.Record) {
-	o.Changed(state.ForReplica, home, o.now, o.appendTo(&all))
+	o.Changes.Changed(state.ForReplica, home, o.now, o.appendTo(&all))
 	return all
 }
 
@@ -233,14 +233,14 @@ func (o *owner) load(records []state.Record) {
 func (o *owner) failOver(from []state.Record) []state.Record {
 	failed := o.copy()
 	o.load(from)
-	o.SetGaps(home, []uint64{5}, o.now)
+	o.Gaps.Set(home, []uint64{5}, o.now)
 	return failed
 }
 
 func (o *owner) mergeAll(records []state.Record) {
 	for range 2 {
 		for _, r := range records {
-			o.must(o.Merge(home, 4, &r, o.now))
+			o.must(o.Accounts.Merge(home, 4, &r, o.now))
 		}
 	}
 }
@@ -272,7 +272,7 @@ func (o *owner) expectBoth(current, previous int64) {
 
 func (o *owner) restoreAll(records []state.Record, options state.RestoreOptions) {
 	for _, r := range records {
-		_, err := o.Restore(home, r, o.now, options)
+		_, err := o.Accounts.Restore(home, r, o.now, options)
 		o.must(err)
 	}
 }
@@ -294,7 +294,7 @@ func previousOf(bill account.Bill) endedWindow {
 	return endedWindow{Start: w.Start, End: w.End, Limit: w.Terms.Included(), Overage: w.Terms.Overage(), Used: w.Used}
 }
 
-func (o *owner) lastWindow() endedWindow { return previousOf(o.Bill(home, o.ask().Key, o.now)) }
+func (o *owner) lastWindow() endedWindow { return previousOf(o.Accounts.Bill(home, o.ask().Key, o.now)) }
 
 // expectPrevious checks the previous window, and that a scan finds it once.
 func (o *owner) expectPrevious(want endedWindow) {

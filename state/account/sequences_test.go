@@ -84,7 +84,7 @@ type ledgerLine struct {
 
 // begin starts a history. All histories of one owner must be in the same world.
 func (w world) begin(o *owner) *history {
-	o.SetGaps(home, nil, o.now)
+	o.Gaps.Set(home, nil, o.now)
 	o.load(nil)
 	o.now, o.skipsPlans = w.date-5*minute, true
 	if o.start == nil {
@@ -104,7 +104,7 @@ func (w world) begin(o *owner) *history {
 // tick is the part of owner.wait that follows schedules. It is too short for any rate to refill a unit.
 func (h *history) tick() {
 	h.now += 1000
-	h.FollowSchedules(h.view, h.now)
+	h.Schedules.Follow(h.view, h.now)
 	h.now += 1000
 	h.writeJournal()
 }
@@ -129,7 +129,7 @@ func (h *history) saveReplica() {
 	if h.writeJournal(); h.replicaJournal == nil {
 		h.replica.Install(home, append([]state.Record{{Gone: true, All: true}}, h.copy()...), h.now, state.ForReplica)
 	}
-	h.replica.Changed(state.ForDisk, home, h.now, h.appendTo(&h.replicaJournal))
+	h.replica.Changes.Changed(state.ForDisk, home, h.now, h.appendTo(&h.replicaJournal))
 }
 
 // replayJournal restarts the owner, which reads its buckets while it has any of the earlier policies, or none. If the
@@ -142,7 +142,7 @@ func (h *history) replayJournal() {
 	view := h.view
 	h.view = h.before[len(h.journal)%len(h.before)]
 	h.load(nil)
-	h.FollowSchedules(h.view, 0)
+	h.Schedules.Follow(h.view, 0)
 	h.load(h.journal)
 	h.view = view
 	h.tick()
@@ -238,7 +238,7 @@ func (h *history) takeOver(withCopy bool) {
 		h.load(nil)
 	}
 	h.gaps = []uint64{2, 4}[:len(h.copies)]
-	h.SetGaps(home, h.gaps, h.now)
+	h.Gaps.Set(home, h.gaps, h.now)
 }
 
 // giveBack merges a copy. The order of its records depends on a hash, so it varies here too.
@@ -247,7 +247,7 @@ func (h *history) giveBack(i int) {
 		slices.Reverse(h.copies[i])
 	}
 	for _, r := range h.copies[i] {
-		h.must(h.Merge(home, h.gaps[i]-1, &r, h.now))
+		h.must(h.Accounts.Merge(home, h.gaps[i]-1, &r, h.now))
 	}
 	h.returned[i] = true
 }
@@ -485,12 +485,12 @@ func TestRetryCountsOnceAfterTheSlotMovesAgain(t *testing.T) {
 				sent = second
 			}
 
-			o.SetGaps(home, nil, o.now) // as in the next owner's store
+			o.Gaps.Set(home, nil, o.now) // as in the next owner's store
 			o.load(sent)
-			o.SetGaps(home, gaps, o.now)
+			o.Gaps.Set(home, gaps, o.now)
 			o.mergeAll(first)
 			for _, r := range second {
-				o.must(o.Merge(home, 5, &r, o.now))
+				o.must(o.Accounts.Merge(home, 5, &r, o.now))
 			}
 			o.expectUsed(171)
 		})
@@ -512,7 +512,7 @@ func TestUnpaidRetryCountsOnceAfterAMistake(t *testing.T) {
 			for event := range strings.FieldsSeq(story) {
 				switch event {
 				case "pay":
-					o.must(o.Add(home, late, o.now))
+					o.must(o.Accounts.Add(home, late, o.now))
 				case "undo":
 					o.undo(id)
 				case "reset":
