@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/admin"
+	"github.com/rlserver/rlserver/internal/base/topk"
 	"github.com/rlserver/rlserver/policy/envoyconfig"
 	"github.com/rlserver/rlserver/report/activity"
 	"github.com/rlserver/rlserver/report/denylog"
-	"github.com/rlserver/rlserver/state"
 )
 
 const (
@@ -64,8 +64,8 @@ func (n *Node) findDenials(ids []denylog.ID, skip []string) (runs []denylog.Run,
 func (n *Node) ownActivity() activity.Report {
 	now := n.now()
 	keys := activity.Report{Nodes: []string{n.cfg.NodeName}, Health: []activity.Health{n.recorder.Record(n.health)}}
-	for kind, list := range map[state.TopKind]*[]activity.Top{state.TopDenied: &keys.DeniedKeys, state.TopAsked: &keys.AskedKeys} {
-		for _, k := range n.buckets.Top(kind, reportedKeys, now) {
+	for kind, list := range map[topk.Kind]*[]activity.Top{topk.Denied: &keys.DeniedKeys, topk.Asked: &keys.AskedKeys} {
+		for _, k := range n.buckets.Top.List(kind, reportedKeys, now) {
 			*list = append(*list, activity.Top{Bucket: k.Key, Count: k.Count})
 		}
 	}

@@ -5,13 +5,14 @@ import (
 
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/state"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // flagsBase begins a base. No record has flagAll without flagGone.
 const flagsBase = flagAll
 
 // base appends a base to the last record. They are in one section, so neither is ever read without the other.
-func (w *Writer) base(b *state.Base, now int64) {
+func (w *Writer) base(b *account.Base, now int64) {
 	w.kind = kindSlot3
 	w.records = append(w.records, flagsBase|flagsOf(&state.Record{Spec: b.Spec, Bucket: b.Bucket}))
 	w.records = binary.AppendUvarint(w.records, b.Version)
@@ -26,7 +27,7 @@ func (w *Writer) base(b *state.Base, now int64) {
 // readBase decodes a base after its flags, and adds it to the section's last record. There is none if the
 // first part of that record was lost.
 func (r *Reader) readBase(d *decoder, flags byte, now int64) {
-	b := state.Base{Version: d.Uvarint()}
+	b := account.Base{Version: d.Uvarint()}
 	if r.readSpecIndex(d, &b.Spec); d.Err() != nil {
 		return
 	}

@@ -4,14 +4,14 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/rlserver/rlserver/state"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 func TestGoldenFormat3(t *testing.T) {
 	want := format2Slot(t)
 	for i := range want.Records {
 		r := &want.Records[i]
-		r.Bases = []state.Base{{Version: 3, Spec: monthly(t)}, {Version: 7, Spec: r.Spec, Bucket: r.Bucket}}
+		r.Bases = []account.Base{{Version: 3, Spec: monthly(t)}, {Version: 7, Spec: r.Spec, Bucket: r.Bucket}}
 		r.Bases[1].Bucket.Reservations = nil
 		if f := read(bytes.NewReader(fileWithSection(kindSlot2, payloadOf(t, *r))), sameClock); len(f.errs) != 1 {
 			t.Errorf("%s is accepted as format 2", r.Key)

@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 	"cmp"
+	"slices"
 
 	"github.com/rlserver/rlserver/internal/base/invariant"
 	"github.com/rlserver/rlserver/limit"
@@ -214,7 +215,7 @@ func (ac *Accounts) countOf(sl *slot, e *entry, now int64) account.Count {
 // count returns r as a count, which shares its log and its request IDs.
 func (r *Record) count() *account.Count {
 	return &account.Count{
-		Role: r.kind().role(r.Key), Spec: r.Spec, Bucket: r.Bucket, Bases: convertBases[account.Base](r.Bases), Strict: r.Strict,
+		Role: r.kind().role(r.Key), Spec: r.Spec, Bucket: r.Bucket, Bases: slices.Clone(r.Bases), Strict: r.Strict,
 		Terms: *cmp.Or(r.Terms, &account.Terms{}),
 	}
 }

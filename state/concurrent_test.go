@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/rlserver/rlserver/internal/base/topk"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -77,7 +78,7 @@ func TestOneKeyConcurrently(t *testing.T) {
 				s.FullIn(key, start)
 				s.Scan(uint64(r.IntN(Slots))<<posBits, 100, start, func([]byte) {})
 				s.Stats()
-				s.Top(TopAsked, 10, start)
+				s.Top.List(topk.Asked, 10, start)
 			})
 			used := admitted.Load() - refunded.Load()
 			d := mustDecide(t, s, "k", spec, limit.Request{}, start)
@@ -273,7 +274,7 @@ func TestEverythingConcurrently(t *testing.T) {
 		}
 	}, func(r *rand.Rand) {
 		s.SetMaxMemory(50_000 + r.Int64N(20_000))
-		s.Top(TopDenied, 10, start)
+		s.Top.List(topk.Denied, 10, start)
 		if r.IntN(20) == 0 {
 			s.Flush()
 		}

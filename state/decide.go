@@ -29,7 +29,7 @@ func (by *caller) Decide(key []byte, spec limit.Spec, req limit.Request, now int
 		return limit.Decision{}, err
 	}
 	if req.Charges() && !req.End {
-		s.top.Count(h, key, d.Allowed == 0, now)
+		s.Top.Count(h, key, d.Allowed == 0, now)
 	}
 	return d, nil
 }

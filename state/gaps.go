@@ -16,12 +16,8 @@ type Gaps struct {
 	receipts atomic.Int64 // in all slots
 }
 
-// Base is the part of a bucket that was charged before the slot version Version. It has no request IDs,
-// and is immutable.
-type Base account.Base
-
 const (
-	baseBytes     = 96 // a Base without its log
+	baseBytes     = 96 // an account.Base without its log
 	baseListBytes = 64 // a bucket's part of slotGaps.bases
 )
 
@@ -103,23 +99,15 @@ func (gs *Gaps) setBases(sl *slot, e *entry, bases []account.Base) {
 	}
 }
 
-func bytesOfBases[B Base | account.Base](bases []B) int64 {
+func bytesOfBases(bases []account.Base) int64 {
 	if len(bases) == 0 {
 		return 0
 	}
 	n := int64(baseListBytes)
 	for _, b := range bases {
-		n += baseBytes + Base(b).Bucket.Log.Bytes()
+		n += baseBytes + b.Bucket.Log.Bytes()
 	}
 	return n
-}
-
-// convertBases converts between the public type and that of package account.
-func convertBases[To, From Base | account.Base](bases []From) (converted []To) {
-	for _, b := range bases {
-		converted = append(converted, To(b))
-	}
-	return converted
 }
 
 // keepBase gives e the bases that it lacks. b is its bucket before a change.

@@ -99,29 +99,17 @@ type RestoreOptions struct {
 	DryRun bool // only report the outcome
 }
 
-// RestoreOutcome is what Restore did with a bucket.
-type RestoreOutcome uint8
-
-// The outcomes of Restore.
-const (
-	RestoreAdded    RestoreOutcome = iota // the store had no used bucket with the key
-	RestoreReplaced                       // the backup's copy replaced the stored one
-	RestoreSame                           // both copies have the same left
-	RestoreKept                           // the stored copy has less left, and stays
-	RestoreRefilled                       // the backup's copy is full by now, and is ignored
-)
-
 // Restore merges a bucket of a backup into a slot that is in use: of two copies, the one with less left
 // stays. A strict bucket is emptied first, because it may have been charged since the backup. Restore
 // deletes and evicts nothing, and returns ErrNoRoom instead. It takes ownership of r's log.
 //
 // The bucket's kept counts are restored in the same way, so an undo keeps the restore.
-func (ac *Accounts) Restore(slot uint16, r Record, now int64, o RestoreOptions) (outcome RestoreOutcome, err error) {
+func (ac *Accounts) Restore(slot uint16, r Record, now int64, o RestoreOptions) (account.Outcome, error) {
 	r = *ac.store.Labels.asStored(slot, &r, now)
 	defer ac.store.Labels.unchecked.add(slot) // its client may be the API key of a record
 	at := ac.store.locateRecord(slot, &r)
 	if !kinds[at.kind].backup {
-		return RestoreRefilled, nil
+		return account.Refilled, nil
 	}
 	at.slot.lockFor(nil)
 	defer at.slot.mu.Unlock()
@@ -129,9 +117,22 @@ func (ac *Accounts) Restore(slot uint16, r Record, now int64, o RestoreOptions) 
 	at = ac.store.locateLimit(&at, &r.Spec, now)
 	if ac.isPlainAndNew(&at, &r, now) && !o.DryRun && ac.store.memory.excess()+r.mostBytes() <= 0 {
 		ac.write(&at, &account.Count{Spec: r.Spec, Bucket: r.Bucket, Written: now, Arrived: true})
-		return RestoreAdded, nil
+		return account.Added, nil
 	}
 	return ac.restoreAccount(&at, &r, now, o)
+}
+
+func (ac *Accounts) restoreAccount(at *address, r *Record, now int64, o RestoreOptions) (account.Outcome, error) {
+	a := ac.load(at, now)
+	outcome := a.Restore(r.count(), o.Force)
+	switch {
+	case o.DryRun:
+	case outcome.Taken() && ac.store.memory.excess()+r.mostBytes() > 0:
+		return outcome, ErrNoRoom
+	default:
+		ac.save(a)
+	}
+	return outcome, nil
 }
 
 // isPlainAndNew reports whether r is a used token bucket of which the store knows nothing. Its account would only
@@ -145,17 +146,4 @@ func (ac *Accounts) isPlainAndNew(at *address, r *Record, now int64) bool {
 		return true
 	}
 	return at.kind == bucketKind && ac.store.view().Detours(at.key, 0, now) == nil
-}
-
-func (ac *Accounts) restoreAccount(at *address, r *Record, now int64, o RestoreOptions) (_ RestoreOutcome, err error) {
-	a := ac.load(at, now)
-	result := a.Restore(r.count(), o.Force)
-	switch {
-	case o.DryRun:
-	case result.Taken() && ac.store.memory.excess()+r.mostBytes() > 0:
-		err = ErrNoRoom
-	default:
-		ac.save(a)
-	}
-	return RestoreOutcome(result), err
 }

@@ -26,12 +26,12 @@ type Plans struct {
 // maxPastChanges bounds the memory that earlier policies hold. Each changed record keeps a few pages from being freed.
 const maxPastChanges = 1000
 
-// Note must follow each change of the policies of KeepCounts. A window may end between two changes that Plans.Follow
+// Note must follow each change of the policies of KeepCounts. A window may end between two changes that Follow
 // sees at once, so the store keeps the last policies of each second until then.
 func (pl *Plans) Note(now int64) {
 	pl.noting.Lock()
 	defer pl.noting.Unlock()
-	if pl.noted.Load() == nil { // Plans.Follow has not run yet
+	if pl.noted.Load() == nil { // Follow has not run yet
 		return
 	}
 	view, noted := pl.store.view(), slices.Clone(*pl.noted.Load())

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/rlserver/rlserver/internal/base/topk"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -59,7 +60,7 @@ func TestNamespacesAreSeparate(t *testing.T) {
 	if !slices.Equal(seen, []string{"k"}) {
 		t.Errorf("scanned %q", seen)
 	}
-	if top := s.Top(TopAsked, 10, start); len(top) != 1 || top[0].Key != "k" {
+	if top := s.Top.List(topk.Asked, 10, start); len(top) != 1 || top[0].Key != "k" {
 		t.Errorf("top %+v", top)
 	}
 	if refunded, remaining, found, err := s.RefundPolicy(Slot(key), key, 4, start); refunded != 4 || remaining != 94 || !found || err != nil {

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -15,7 +17,7 @@ type Record struct {
 	Strict bool // the bucket is protected from eviction and emptied after a data loss
 	Spec   limit.Spec
 	Bucket limit.Bucket   // may omit ended request IDs that earlier records had; Install merges them
-	Bases  []Base         // by ascending version; only while the slot has gaps
+	Bases  []account.Base // by ascending version; only while the slot has gaps
 	Terms  *account.Terms // of a quota's bill, and immutable; nil if no policy is known
 
 	Receipts []Receipt // of the ended requests in Bucket; only while the slot has gaps
@@ -139,7 +141,7 @@ func (b *batch) add(s *Store, sl *slot, e *entry, now int64, w Collector) {
 	r.Policy = e.policy()
 	r.Strict = e.strict()
 	r.Spec = *s.specs.at(e.bits)
-	r.Bases = convertBases[Base](s.Gaps.basesOf(sl, e))
+	r.Bases = slices.Clone(s.Gaps.basesOf(sl, e))
 	r.Terms = s.specs.record(e.bits).plainTerms
 	sl.load(e, &r.Bucket)
 	if log := r.Bucket.Log; log != nil {
@@ -265,7 +267,7 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 	if !sl.replica && r.Policy && policy.KeepsPrevious(r.Spec) {
 		s.Plans.arrived.add(sl.number)
 	}
-	s.Gaps.setBases(sl, e, convertBases[account.Base](r.Bases))
+	s.Gaps.setBases(sl, e, slices.Clone(r.Bases))
 	for _, receipt := range r.Receipts {
 		s.Gaps.storeReceipt(&at, receipt)
 	}

@@ -159,7 +159,7 @@ func TestIDsEvictNoCount(t *testing.T) {
 			used += 1e6 - mustDecide(t, s, fmt.Sprint("k", key), spec, take(0), start+1e9).Remaining
 		}
 		canceled := mustDecide(t, s, "reserved", spec, limit.Request{ID: 1, End: true}, start+1e9)
-		if evicted := s.evictedNotFull.Load(); evicted > 0 || used != requests || canceled.Remaining != 1e6 {
+		if evicted := s.Evictor.evictedNotFull.Load(); evicted > 0 || used != requests || canceled.Remaining != 1e6 {
 			t.Errorf("%d keys: %d were evicted, %d units are used, and the reservation ends with %+v", keys, evicted, used, canceled)
 		}
 		checkStore(t, s)
@@ -213,7 +213,7 @@ func TestFloodOfIDs(t *testing.T) {
 				if used := s.memory.used.Load(); used > memory || err != nil && !errors.Is(err, ErrNoRoom) {
 					t.Fatalf("%d keys, mode %d, ID %d: %d bytes used, error %v", keys, mode, i, used, err)
 				}
-				if err != nil || out[0].Allowed == 0 || s.evictedNotFull.Load() > 50 {
+				if err != nil || out[0].Allowed == 0 || s.Evictor.evictedNotFull.Load() > 50 {
 					break // the store has no memory for more request IDs
 				}
 			}

@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // restoreSlot restores all buckets of a slot of from into s, and returns the outcomes.
-func restoreSlot(t *testing.T, s, from *Store, slot uint16, now int64, o RestoreOptions) (all []RestoreOutcome) {
+func restoreSlot(t *testing.T, s, from *Store, slot uint16, now int64, o RestoreOptions) (all []account.Outcome) {
 	t.Helper()
 	from.Records(slot, start, func(_ int64, records []Record) {
 		for _, r := range records {
@@ -33,18 +34,18 @@ func TestRestoreKeepsTheCopyWithLessLeft(t *testing.T) {
 			live     limit.Spec
 			used     int64 // on the server; the backup has 50
 			options  RestoreOptions
-			want     RestoreOutcome
+			want     account.Outcome
 			wantUsed int64
 		}{
-			{spec, 0, RestoreOptions{}, RestoreAdded, 50},
-			{spec, 0, RestoreOptions{DryRun: true}, RestoreAdded, 0},
-			{spec, 49, RestoreOptions{}, RestoreReplaced, 50},
-			{spec, 50, RestoreOptions{Force: true}, RestoreSame, 50},
-			{spec, 51, RestoreOptions{}, RestoreKept, 51},
-			{spec, 51, RestoreOptions{Force: true}, RestoreReplaced, 50},
-			{spec, 51, RestoreOptions{Force: true, DryRun: true}, RestoreReplaced, 51},
-			{larger, 200, RestoreOptions{}, RestoreKept, 200}, // 800 are left, and the backup would leave 950
-			{larger, 20, RestoreOptions{}, RestoreReplaced, 50},
+			{spec, 0, RestoreOptions{}, account.Added, 50},
+			{spec, 0, RestoreOptions{DryRun: true}, account.Added, 0},
+			{spec, 49, RestoreOptions{}, account.Replaced, 50},
+			{spec, 50, RestoreOptions{Force: true}, account.Same, 50},
+			{spec, 51, RestoreOptions{}, account.Stayed, 51},
+			{spec, 51, RestoreOptions{Force: true}, account.Replaced, 50},
+			{spec, 51, RestoreOptions{Force: true, DryRun: true}, account.Replaced, 51},
+			{larger, 200, RestoreOptions{}, account.Stayed, 200}, // 800 are left, and the backup would leave 950
+			{larger, 20, RestoreOptions{}, account.Replaced, 50},
 		} {
 			backup, s, a := newStore(t), newStore(t, collect(ForDisk)), ask("k", c.live)
 			decideAll(t, backup, take(50), start, ask("k", spec))
@@ -70,7 +71,7 @@ func TestRestoreComparesUnitsBeyondTheLimit(t *testing.T) {
 		decideAll(t, backup, take(180), start, granted)
 		decideAll(t, s, take(100), start, plain)
 		got := restoreSlot(t, s, backup, plain.Slot, start, RestoreOptions{})
-		if _, after := decideAll(t, s, take(0), start, granted); got[0] != RestoreReplaced || after[0].Remaining != 20 {
+		if _, after := decideAll(t, s, take(0), start, granted); got[0] != account.Replaced || after[0].Remaining != 20 {
 			t.Errorf("%v: outcome %d, and %d are left, want 20", algorithm, got[0], after[0].Remaining)
 		}
 	}
@@ -85,7 +86,7 @@ func TestRestoreComparesDebts(t *testing.T) {
 			decideAll(t, s, limit.Request{ID: 1, Cost: cost}, start, a)
 			return s
 		}
-		for used, want := range map[int64]RestoreOutcome{149: RestoreReplaced, 150: RestoreSame, 151: RestoreKept} {
+		for used, want := range map[int64]account.Outcome{149: account.Replaced, 150: account.Same, 151: account.Stayed} {
 			if got := restoreSlot(t, settled(used), settled(150), a.Slot, start, RestoreOptions{}); got[0] != want {
 				t.Errorf("%v with %d used units, and 150 in the backup: outcome %d, want %d", algorithm, used, got[0], want)
 			}
@@ -98,7 +99,7 @@ func TestRestoreIgnoresARefilledBucket(t *testing.T) {
 	decideAll(t, backup, take(100), start, a)
 	decideAll(t, s, take(1), start+day, a)
 	got := restoreSlot(t, s, backup, a.Slot, start+day, RestoreOptions{Force: true})
-	if left := remaining(s, a, start+day); got[0] != RestoreRefilled || left != 99 {
+	if left := remaining(s, a, start+day); got[0] != account.Refilled || left != 99 {
 		t.Errorf("outcome %d, and %d are left", got[0], left)
 	}
 }
@@ -107,7 +108,7 @@ func TestRestoreEmptiesOnlyItsStrictBuckets(t *testing.T) {
 	backup, s := newStore(t), newStore(t)
 	restored, neighbor := strict(ask("{a}1", perYear)), strict(ask("{a}2", perYear))
 	decideAll(t, backup, take(1), start, restored)
-	for _, want := range []RestoreOutcome{RestoreAdded, RestoreSame} {
+	for _, want := range []account.Outcome{account.Added, account.Same} {
 		got := restoreSlot(t, s, backup, restored.Slot, start+day, RestoreOptions{})
 		if got[0] != want || remaining(s, restored, start+day) != 0 || remaining(s, neighbor, start+day) != 1000 {
 			t.Errorf("outcome %d, want %d, and only the restored bucket empty", got[0], want)
@@ -126,7 +127,7 @@ func TestRestoreEndsNoPenalty(t *testing.T) {
 			if !bytes.HasPrefix(r.Key, []byte(kinds[penaltyKind].prefix)) {
 				continue
 			}
-			if outcome, err := s.Accounts.Restore(a.Slot, r, now, RestoreOptions{}); outcome != RestoreKept || err != nil {
+			if outcome, err := s.Accounts.Restore(a.Slot, r, now, RestoreOptions{}); outcome != account.Stayed || err != nil {
 				t.Errorf("outcome %d, %v", outcome, err)
 			}
 		}

@@ -89,7 +89,7 @@ func TestOlderScheduleReturnsNoUnits(t *testing.T) {
 	}
 }
 
-// A client gets its anchor and is charged while FollowSchedules visits the buckets for an earlier change.
+// A client gets its anchor and is charged while Schedules.Follow visits the buckets for an earlier change.
 func TestVisitSparesNewerBuckets(t *testing.T) {
 	q := &monthlyQuota{t: t, s: newStore(t, func(c *Config) { c.Collect = ForReplica }), view: new(policy.View)}
 	q.follow(january(4))

@@ -5,6 +5,7 @@ import (
 
 	gocmp "github.com/google/go-cmp/cmp"
 
+	"github.com/rlserver/rlserver/internal/base/topk"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -19,18 +20,18 @@ func TestTopOnAnIdleServer(t *testing.T) {
 	mustDecide(t, s, "e", perMinute, limit.Request{}, start)
 	mustDecide(t, s, "e", perMinute, limit.Request{Cost: 1, Peek: true}, start)
 	for _, tt := range []struct {
-		kind TopKind
+		kind topk.Kind
 		n    int
-		want []TopKey
+		want []topk.Key
 	}{
-		{TopAsked, 10, []TopKey{{"a", 5}, {"b", 2}, {"c", 1}, {"d", 1}}},
-		{TopAsked, 2, []TopKey{{"a", 5}, {"b", 2}}},
-		{TopDenied, 10, []TopKey{{"a", 3}}},
-		{TopAsked, 0, nil},
-		{TopAsked, -1, nil},
-		{topKinds, 10, nil},
+		{topk.Asked, 10, []topk.Key{{Key: "a", Count: 5}, {Key: "b", Count: 2}, {Key: "c", Count: 1}, {Key: "d", Count: 1}}},
+		{topk.Asked, 2, []topk.Key{{Key: "a", Count: 5}, {Key: "b", Count: 2}}},
+		{topk.Denied, 10, []topk.Key{{Key: "a", Count: 3}}},
+		{topk.Asked, 0, nil},
+		{topk.Asked, -1, nil},
+		{topk.Denied + 1, 10, nil},
 	} {
-		if diff := gocmp.Diff(tt.want, s.Top(tt.kind, tt.n, start)); diff != "" {
+		if diff := gocmp.Diff(tt.want, s.Top.List(tt.kind, tt.n, start)); diff != "" {
 			t.Errorf("Top(%d, %d) (-want +got):\n%s", tt.kind, tt.n, diff)
 		}
 	}

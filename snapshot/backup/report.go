@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/rlserver/rlserver/state"
+	"github.com/rlserver/rlserver/state/account"
 )
 
 // Options are the choices of a restore. Policies, domains, clients and grants follow them as buckets do.
@@ -67,20 +68,20 @@ func (r *Report) notef(format string, args ...any) {
 }
 
 // CountBucket counts an outcome of state.Accounts.Restore.
-func (r *Report) CountBucket(outcome state.RestoreOutcome, strict bool) {
+func (r *Report) CountBucket(outcome account.Outcome, strict bool) {
 	switch outcome {
-	case state.RestoreAdded:
+	case account.Added:
 		r.Buckets.Added++
-	case state.RestoreReplaced:
+	case account.Replaced:
 		r.Buckets.Replaced++
-	case state.RestoreSame:
+	case account.Same:
 		r.Buckets.Same++
-	case state.RestoreKept:
+	case account.Stayed:
 		r.Buckets.Kept++
-	case state.RestoreRefilled:
+	case account.Refilled:
 		r.Buckets.Ended++
 	}
-	if strict && (outcome == state.RestoreAdded || outcome == state.RestoreReplaced) {
+	if strict && (outcome == account.Added || outcome == account.Replaced) {
 		r.Emptied++
 	}
 }

@@ -40,7 +40,7 @@ type owner struct {
 	before []*policy.View // the view before each change
 
 	changedAt  []int64
-	skipsPlans bool // it no longer calls FollowPlans, so noted plans would pile up
+	skipsPlans bool // it no longer calls Plans.Follow, so noted plans would pile up
 
 	namesNoPolicy bool   // its charges are those of release 0.7.0
 	sendsTier     string // with each request

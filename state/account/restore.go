@@ -7,20 +7,20 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// Outcome is what Restore did with a count. The values are those of state.RestoreOutcome.
+// Outcome is what Restore did with a count.
 type Outcome uint8
 
 // The values of Outcome.
 const (
-	added    Outcome = iota // the account had no used count
-	replaced                // the backup's count replaced the account's
-	same                    // both have the same left
-	stayed                  // the account's count has less left
-	refilled                // the backup's count is full by now, and is ignored
+	Added    Outcome = iota // the account had no used count
+	Replaced                // the backup's count replaced the account's
+	Same                    // both have the same left
+	Stayed                  // the account's count has less left
+	Refilled                // the backup's count is full by now, and is ignored
 )
 
 // Taken reports whether the account has got the backup's count.
-func (o Outcome) Taken() bool { return o <= replaced }
+func (o Outcome) Taken() bool { return o <= Replaced }
 
 // Restore merges c, the account's bucket, closed window or penalty in a backup: of two copies, the one with less left
 // stays, unless force is set. A strict bucket is emptied first, because it may have been charged since the backup.
@@ -41,7 +41,7 @@ func (a *Account) Restore(c *Count, force bool) Outcome {
 		limit.Exhaust(c.Spec, &c.Bucket, a.Now)
 	}
 	if a.isMistaken(b, c) && !force && b.Current != nil {
-		return stayed
+		return Stayed
 	}
 	for _, d := range b.detours {
 		if d.Moves() && !bytes.Equal(d.From, b.Key) {
@@ -69,7 +69,7 @@ func (a *Account) Restore(c *Count, force bool) Outcome {
 }
 
 func (a *Account) restore(t *Tally, c *Count, force bool) Outcome {
-	outcome := refilled
+	outcome := Refilled
 	a.combine(t, c, func(own, other *Count) bool {
 		if other.AsClosed(a.Now) != nil { // its units come next, as a closed window, so only its request IDs are left
 			if !own.isIdle(a.Now) {
@@ -95,18 +95,18 @@ func (a *Account) restore(t *Tally, c *Count, force bool) Outcome {
 func (c *Count) restoreOver(own *Count, force bool, now int64) Outcome {
 	switch {
 	case c.isIdle(now):
-		return refilled
+		return Refilled
 	case own.isIdle(now):
-		return added
+		return Added
 	}
 	order := c.compareLeft(own, now)
 	switch {
 	case order == 0:
-		return same
+		return Same
 	case order > 0 && !force:
-		return stayed
+		return Stayed
 	}
-	return replaced
+	return Replaced
 }
 
 // restoreFrom gives c the bucket of a backup. What that has beyond all stages of c counts as from before every gap,
