@@ -6,25 +6,32 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// A token bucket holds 10 units and gains 5 per second. Requests arrive at 0, 100 and 200 ms, and
-// after a pause of 100 s.
-func ExampleDecide() {
-	spec, err := limit.DefaultBounds().Spec(limit.TokenBucket, 5, 1_000_000_000, 10)
-	if err != nil {
-		fmt.Println(err)
-		return
+// These are the requests of the package comment.
+func Example() {
+	const ms = 1_000_000
+	spec, _ := limit.DefaultBounds().Spec(limit.TokenBucket, 5, 1000*ms, 3)
+	var bucket limit.Bucket
+	ask := func(now, cost int64) {
+		d, _ := limit.Decide(spec, spec, &bucket, now*ms, limit.Request{Cost: cost})
+		fmt.Printf("full at %d ms: allowed %d, remaining %d, wait %d ms\n", bucket.A/ms, d.Allowed, d.Remaining, d.WaitMS)
 	}
-	var bucket limit.Bucket // the zero value is a full bucket
-	for _, ms := range []int64{0, 100, 200, 100_200} {
-		now := 1_700_000_000_000_000_000 + ms*1_000_000
-		d, _ := limit.Decide(spec, spec, &bucket, now, limit.Request{Cost: 1})
-		fmt.Printf("at %6d ms: %d of %d left\n", ms, d.Remaining, d.Limit)
-	}
+	ask(0, 2)
+	ask(100, 1)
+	ask(100, 1)
+	ask(200, 1)
+	earlier := bucket
+	ask(5000, 1)
+
+	larger, _ := limit.DefaultBounds().Spec(limit.TokenBucket, 5, 1000*ms, 10)
+	d, _ := limit.Decide(spec, larger, &earlier, 200*ms, limit.Request{Cost: 1})
+	fmt.Println("with a capacity of 10: remaining", d.Remaining)
 	// Output:
-	// at      0 ms: 9 of 10 left
-	// at    100 ms: 8 of 10 left
-	// at    200 ms: 8 of 10 left
-	// at 100200 ms: 9 of 10 left
+	// full at 400 ms: allowed 1, remaining 1, wait 0 ms
+	// full at 600 ms: allowed 1, remaining 0, wait 0 ms
+	// full at 600 ms: allowed 0, remaining 0, wait 100 ms
+	// full at 800 ms: allowed 1, remaining 0, wait 0 ms
+	// full at 5200 ms: allowed 1, remaining 2, wait 0 ms
+	// with a capacity of 10: remaining 6
 }
 
 // A denial reports how long to wait and leaves the bucket unchanged.
