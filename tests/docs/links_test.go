@@ -61,9 +61,11 @@ func TestIndexHasEveryPage(t *testing.T) {
 }
 
 // One can read the whole manual. A new subject must make room for itself, by saying something else only once.
+// The pages for maintainers do not count.
 func TestManualStaysShort(t *testing.T) {
-	const maxPages, maxWords = 48, 65_000
-	pages, words := manualPages(t), 0
+	const maxPages, maxWords = 47, 62_000
+	pages := slices.DeleteFunc(manualPages(t), func(page string) bool { return path.Dir(page) == "docs/internals" })
+	words := 0
 	for _, page := range pages {
 		text, err := os.ReadFile("../../" + page)
 		if err != nil {
