@@ -49,7 +49,10 @@ func (c *fakeCluster) ResetBucket(_ context.Context, name bucketname.Name) (bool
 	return true, nil
 }
 
-func (c *fakeCluster) ListUsage(_ context.Context, _, from string) (activity.UsagePage, error) {
+func (c *fakeCluster) ListUsage(_ context.Context, _, from string, previous bool) (activity.UsagePage, error) {
+	if previous {
+		return c.previous, nil
+	}
 	if c.usage == nil {
 		return activity.UsagePage{}, nil
 	}
@@ -57,10 +60,6 @@ func (c *fakeCluster) ListUsage(_ context.Context, _, from string) (activity.Usa
 }
 
 func (c *fakeCluster) NamesInUse(context.Context) map[string]bool { return nil }
-
-func (c *fakeCluster) ListPrevious(context.Context, string, string) (activity.UsagePage, error) {
-	return c.previous, nil
-}
 
 // newFakeCluster returns a cluster and a configuration that serves it. Requests without a password
 // come from an admin. The users "reader" and "team" see only clients that start with "team:".

@@ -85,7 +85,7 @@ func (n *Node) GatewayActivity() []activity.Report {
 
 // ServeActivity sets the source of this member's report, which includes GatewayActivity. Call it
 // before ServeDecisions.
-func (n *Node) ServeActivity(own activity.Source) { n.ownActivity = own }
+func (n *Node) ServeActivity(own *activity.Batcher) { n.ownActivity = own }
 
 // handleActivity answers a request for this member's report.
 func (n *Node) handleActivity(from *bus.Conn, reply bus.Reply) {

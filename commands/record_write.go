@@ -176,7 +176,7 @@ func runGrant(c *Call) error {
 		return c.logRefusal(c.entry, err)
 	}
 	await(c, "RL.USAGE", func(done func(ops.Granted, error)) {
-		c.ops().Grant(c.caller(), client, name, units, done)
+		c.ops().Grant(c.caller(), client, name, units, nil, done)
 	}, func(result ops.Granted) {
 		c.W.Array(2)
 		c.W.Int(result.Previous)

@@ -60,9 +60,8 @@ type Buckets interface {
 	InspectBucket(ctx context.Context, name bucketname.Name) (bucketname.State, error)
 	ResetBucket(ctx context.Context, name bucketname.Name) (bool, error)
 	// ListUsage returns a page of the buckets of a policy or a shared bucket. from is "" or the Next of a page.
-	// ListPrevious does so for the buckets that have a previous window.
-	ListUsage(ctx context.Context, name, from string) (activity.UsagePage, error)
-	ListPrevious(ctx context.Context, name, from string) (activity.UsagePage, error)
+	// With previous, it lists the buckets that have a previous window.
+	ListUsage(ctx context.Context, name, from string, previous bool) (activity.UsagePage, error)
 	// NamesInUse returns the names of the policies and shared buckets whose first page has a bucket.
 	NamesInUse(ctx context.Context) map[string]bool
 }

@@ -101,7 +101,7 @@ func dateWarnings(view *policy.View, changes []policy.RecordChange) []string {
 func (c *Core) countUsed(ctx context.Context, name string) (n int, complete bool) {
 	exact := c.exactness("the count", true)
 	for from := ""; ctx.Err() == nil; {
-		page, err := exact.page(ctx, c.Buckets.ListUsage, name, from)
+		page, err := exact.page(ctx, name, from, false)
 		n += len(page.Usage)
 		if from = page.Next; err != nil || from == "" {
 			return n, err == nil && page.Warning == ""

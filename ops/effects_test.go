@@ -15,10 +15,10 @@ import (
 // listedBuckets can only list buckets.
 type listedBuckets struct {
 	Buckets
-	list listFunc
+	list func(ctx context.Context, name, from string) (activity.UsagePage, error)
 }
 
-func (b listedBuckets) ListUsage(ctx context.Context, name, from string) (activity.UsagePage, error) {
+func (b listedBuckets) ListUsage(ctx context.Context, name, from string, _ bool) (activity.UsagePage, error) {
 	return b.list(ctx, name, from)
 }
 

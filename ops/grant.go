@@ -16,12 +16,8 @@ type Granted struct {
 }
 
 // Grant grants units to a client in a policy or a shared bucket.
-func (c *Core) Grant(caller Caller, client, name string, units int64, done func(Granted, error)) {
-	c.ReplaceGrant(caller, client, name, units, nil, done)
-}
-
-// ReplaceGrant is Grant for a form. Unless shown is nil, the current grant must have these units; 0 means none.
-func (c *Core) ReplaceGrant(caller Caller, client, name string, units int64, shown *int64, done func(Granted, error)) {
+// Unless shown is nil, the current grant must have these units, which a form has shown; 0 means none.
+func (c *Core) Grant(caller Caller, client, name string, units int64, shown *int64, done func(Granted, error)) {
 	a := c.beginFor(caller, Grant, client)
 	run(a, caller.CheckName(client), done, func(view *policy.View, done func(Granted, error)) error {
 		grant, err := view.NewGrant(client, name, units, c.Now())

@@ -83,16 +83,13 @@ func (a *attempt) addWarning(warning string) {
 	}
 }
 
-// listFunc reads a page of usage.
-type listFunc func(ctx context.Context, name, from string) (activity.UsagePage, error)
-
 // page reads a page of a list, and again if there was a takeover meanwhile.
-func (e *exactness) page(ctx context.Context, list listFunc, name, from string) (activity.UsagePage, error) {
+func (e *exactness) page(ctx context.Context, name, from string, previous bool) (activity.UsagePage, error) {
 	for {
 		if err := e.await(ctx); err != nil {
 			return activity.UsagePage{}, err
 		}
-		if page, err := list(ctx, name, from); err != nil || e.check() == nil {
+		if page, err := e.core.Buckets.ListUsage(ctx, name, from, previous); err != nil || e.check() == nil {
 			page.Warning = e.warning
 			return page, err
 		}

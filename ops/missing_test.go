@@ -37,7 +37,8 @@ func TestPageAfterATakeover(t *testing.T) {
 					reads++
 					return activity.UsagePage{}, nil
 				}
-				page, err := core.exactness("the list", test.incomplete).page(t.Context(), list, "month", "")
+				core.Buckets = listedBuckets{list: list}
+				page, err := core.exactness("the list", test.incomplete).page(t.Context(), "month", "", false)
 				if reads != test.reads || time.Since(start) != test.waited {
 					t.Errorf("got %d reads in %s", reads, time.Since(start))
 				}

@@ -26,11 +26,7 @@ func (c *Core) Usage(ctx context.Context, caller Caller, q UsageQuery) (activity
 	if err := caller.Check("rl.usage"); err != nil {
 		return activity.UsagePage{}, err
 	}
-	list := c.Buckets.ListUsage
-	if q.Previous {
-		list = c.Buckets.ListPrevious
-	}
-	page, err := c.exactness("the list", q.Incomplete).page(ctx, list, q.Name, q.From)
+	page, err := c.exactness("the list", q.Incomplete).page(ctx, q.Name, q.From, q.Previous)
 	switch {
 	case KindOf(err) == Conflict:
 		return page, err
@@ -65,7 +61,7 @@ func (c *Core) InUse(ctx context.Context) func(*policy.Rule) bool {
 		if !names[rule.BucketName()] {
 			return false
 		}
-		page, _ := c.Buckets.ListUsage(ctx, rule.Name, "")
+		page, _ := c.Buckets.ListUsage(ctx, rule.Name, "", false)
 		return slices.ContainsFunc(page.Usage, func(u activity.Usage) bool { return u.Policy == rule.Name })
 	}
 }

@@ -19,24 +19,18 @@ import (
 // ErrUsageLost replaces ErrSlotLost for a reading of usage, which cannot have charged anything.
 var ErrUsageLost = decide.Errorf(decide.ErrNotExecuted, "this node lost a bucket's slot while it read the usage; nothing was charged")
 
-// Usage is how much of one policy's bucket is used. All counts are in units.
+// Usage is how much of one policy's bucket is used. Bucket and Client are empty, and Policy is the one by which the
+// owner bills a scanned bucket, if it knows.
 type Usage struct {
-	Rule      *policy.Rule
-	Limit     int64 // the bucket's capacity with Granted, but without an overage; 0 for a block
-	Used      int64 // rounded up; it can exceed Limit
-	Remaining int64 // of Limit; 0 during a penalty
-	ResetMS   int64 // until the bucket is full or a block expires; for an unused fixed window, until it ends
-	Granted   int64
+	activity.Usage
 
+	Rule  *policy.Rule
 	Price *policy.Rule // the request's price, if it has one and Rule counts prices
 
 	// Per has the values other than the client that select the bucket, as name=value pairs. Only
 	// UsageOptions.All sets it.
-	Per      string
-	Period   *activity.Period // nil unless the policy has fixed windows
-	Previous *activity.Window // nil unless it was asked for, and the bucket has one
+	Per string
 
-	plan  string           // the policy by which the owner bills a scanned bucket, if it knows
 	ended []account.Window // Previous, and any earlier window
 }
 
@@ -220,7 +214,7 @@ func (r *reading) usage(now int64, withPrevious bool) (Usage, error) {
 		}
 	}
 	u := Usage{
-		plan:      terms.Plan.Name,
+		Policy:    terms.Plan.Name,
 		Rule:      r.Rule,
 		Limit:     included,
 		Used:      used,

@@ -28,17 +28,10 @@ type listing struct {
 // ListUsage returns one page of the used buckets of a policy or a shared bucket, from all nodes and in
 // no particular order. If a policy shares its buckets, they are all listed. cursor is "" for the first
 // page. A bucket that is in use throughout appears on exactly one page, or else a page fails.
-func (s *Service) ListUsage(ctx context.Context, name, cursor string) (activity.UsagePage, error) {
-	return s.list(ctx, false, name, cursor)
-}
-
-// ListPrevious is like ListUsage, for the buckets that were used in their previous window. Each has Previous.
-// A bucket has a second row for an earlier window that is still held.
-func (s *Service) ListPrevious(ctx context.Context, name, cursor string) (activity.UsagePage, error) {
-	return s.list(ctx, true, name, cursor)
-}
-
-func (s *Service) list(ctx context.Context, previous bool, name, cursor string) (page activity.UsagePage, err error) {
+//
+// With previous, it lists the buckets that were used in their previous window, and each row has Previous. A bucket
+// has a second row for an earlier window that is still held.
+func (s *Service) ListUsage(ctx context.Context, name, cursor string, previous bool) (page activity.UsagePage, err error) {
 	at, ok := owner.ParseCursor(cursor)
 	if !ok {
 		return page, decide.Errorf(activity.ErrCursor, "from must be the next of the previous page, got %s", decide.Quote([]byte(cursor)))
@@ -121,13 +114,10 @@ func (s *Service) usageOf(ctx context.Context, plans *plans, l *listing, previou
 	for i, u := range all {
 		slice.Check()
 		name, client := bucketname.OfKey(l.buckets[i].Key)
+		row := u.Usage
+		row.Bucket, row.Client = name.Bucket, client
 		if !l.readings[i].unknownRule {
-			u.plan = cmp.Or(u.plan, u.Rule.Name)
-		}
-		row := activity.Usage{
-			Bucket: name.Bucket, Client: client, Policy: u.plan,
-			Limit: u.Limit, Used: u.Used, Remaining: u.Remaining, ResetMS: u.ResetMS, Granted: u.Granted,
-			Period: u.Period,
+			row.Policy = cmp.Or(row.Policy, u.Rule.Name)
 		}
 		if !previous && u.Used != 0 {
 			rows = append(rows, row)

@@ -18,7 +18,7 @@ import (
 func listUsage(t *testing.T, n *memcluster.Node, name string) (rows []string, err error) {
 	t.Helper()
 	for page := (activity.UsagePage{}); ; {
-		if page, err = n.ListUsage(t.Context(), name, page.Next); err != nil {
+		if page, err = n.ListUsage(t.Context(), name, page.Next, false); err != nil {
 			return nil, err
 		}
 		if len(page.Usage) > 3500 {
@@ -141,11 +141,11 @@ func TestListUsageFailsIfALargeSlotMoves(t *testing.T) {
 		n.MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1h")
 		chargeMany(n, "{slot}")
 	}
-	page, err := before.ListUsage(t.Context(), "p", "")
+	page, err := before.ListUsage(t.Context(), "p", "", false)
 	if err != nil || page.Next == "" {
 		t.Fatalf("got the cursor %q, %v", page.Next, err)
 	}
-	if _, err := after.ListUsage(t.Context(), "p", page.Next); err == nil || !strings.Contains(err.Error(), "while it was being listed") {
+	if _, err := after.ListUsage(t.Context(), "p", page.Next, false); err == nil || !strings.Contains(err.Error(), "while it was being listed") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -207,7 +207,7 @@ func FuzzScan(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c.Link = nil
 		for _, cursor := range []string{string(b), hex.EncodeToString(b)} {
-			_, err := c.Nodes[0].ListUsage(t.Context(), "p", cursor)
+			_, err := c.Nodes[0].ListUsage(t.Context(), "p", cursor, false)
 			if err != nil && !errors.Is(err, activity.ErrCursor) && !strings.Contains(err.Error(), "while it was being listed") {
 				t.Errorf("cursor %q: %v", cursor, err)
 			}
@@ -225,7 +225,7 @@ func FuzzScan(f *testing.F) {
 				m.Deliver()
 			}
 		}
-		page, _ := c.Nodes[0].ListUsage(t.Context(), "p", "")
+		page, _ := c.Nodes[0].ListUsage(t.Context(), "p", "", false)
 		if slices.ContainsFunc(page.Usage, func(u activity.Usage) bool { return u.Bucket != "k-0" }) {
 			t.Errorf("reply %x: %+v", b, page)
 		}
@@ -235,7 +235,7 @@ func FuzzScan(f *testing.F) {
 func TestListPreviousNeedsALongFixedWindow(t *testing.T) {
 	for _, window := range []string{"30d", "23h ALGO fixed-window"} {
 		c := usageCluster(t, "RL.POLICY.SET p LIMIT 5 WINDOW "+window)
-		if _, err := c.Nodes[0].ListPrevious(t.Context(), "p", ""); !errors.Is(err, activity.ErrNoBuckets) {
+		if _, err := c.Nodes[0].ListUsage(t.Context(), "p", "", true); !errors.Is(err, activity.ErrNoBuckets) {
 			t.Errorf("WINDOW %s: got %v", window, err)
 		}
 	}
@@ -249,7 +249,7 @@ func TestListTellsPlansApartByTheirOverage(t *testing.T) {
 		"RL.CHECK metered TIER metered")
 	listed := 0
 	for from := ""; listed == 0 || from != ""; {
-		page, err := c.Nodes[0].ListUsage(t.Context(), "b", from)
+		page, err := c.Nodes[0].ListUsage(t.Context(), "b", from, false)
 		if err != nil || page.Next == "" && listed+len(page.Usage) != 2 {
 			t.Fatalf("got %+v, %v", page, err)
 		}

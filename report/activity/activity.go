@@ -1,7 +1,5 @@
 package activity
 
-import "context"
-
 // Top is a bucket and its number of requests in the last one to two minutes.
 type Top struct {
 	Policy string // envoy:DOMAIN for the rules of a domain; empty for a key of RL.ALLOW
@@ -38,10 +36,4 @@ type Report struct {
 
 	MostDenied, MostAsked []Top // buckets of policies and of Envoy's rules
 	DeniedKeys, AskedKeys []Top // keys of RL.ALLOW
-}
-
-// Source gathers the report of the whole cluster within a bounded time. Callers must not modify the
-// report's slices.
-type Source interface {
-	Gather(ctx context.Context) Report
 }

@@ -11,7 +11,7 @@ const batchPause = int64(100 * time.Millisecond)
 
 // Batcher shares the work for a report among callers. It builds one report at a time, and pauses
 // for 100 ms (batchPause) after each, however many callers there are. A caller always gets a report
-// that was begun after its call. Batcher implements Source.
+// that was begun after its call.
 type Batcher struct {
 	build func() Report
 	after func(nanos int64, do func())
@@ -54,7 +54,7 @@ func (b *Batcher) run() {
 	b.after(batchPause, b.run)
 }
 
-// Gather implements Source. If ctx ends first, it returns an empty report.
+// Gather waits for the next report, whose slices the caller must not modify. If ctx ends first, the report is empty.
 func (b *Batcher) Gather(ctx context.Context) Report {
 	result := make(chan Report, 1)
 	b.Request(func(r Report) { result <- r })

@@ -16,20 +16,20 @@ type UsagePage struct {
 	Warning string `json:"warning,omitempty"` // says which counts are missing
 }
 
-// Usage is how much of one bucket is used. Its numbers are those of RL.USAGE.
+// Usage is how much of one bucket is used. Its numbers are those of RL.USAGE, and its counts are in units.
 type Usage struct {
 	Bucket    string `json:"client"` // as in Top: the client, or else the values that select the bucket
 	Client    string `json:"-"`      // empty unless the policy counts by client
 	Policy    string `json:"policy"`
-	Limit     int64  `json:"limit"`
-	Used      int64  `json:"used"`
-	Remaining int64  `json:"remaining"`
-	ResetMS   int64  `json:"reset_ms"`
+	Limit     int64  `json:"limit"`     // the bucket's capacity with Granted, but without an overage; 0 for a block
+	Used      int64  `json:"used"`      // rounded up; it can exceed Limit
+	Remaining int64  `json:"remaining"` // of Limit; 0 during a penalty
+	ResetMS   int64  `json:"reset_ms"`  // until the bucket is full or a block expires; for an unused fixed window, until it ends
 	Granted   int64  `json:"granted"`
 
 	*Period // nil unless the policy has fixed windows
 
-	Previous *Window `json:"previous,omitempty"`
+	Previous *Window `json:"previous,omitempty"` // nil unless it was asked for, and the bucket has one
 }
 
 // Period holds what is billed of a fixed window. Its times are Unix milliseconds.

@@ -106,7 +106,7 @@ type listedBuckets struct {
 	list func(name, from string) (activity.UsagePage, error)
 }
 
-func (b listedBuckets) ListUsage(_ context.Context, name, from string) (activity.UsagePage, error) {
+func (b listedBuckets) ListUsage(_ context.Context, name, from string, _ bool) (activity.UsagePage, error) {
 	return b.list(name, from)
 }
 
