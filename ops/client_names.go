@@ -20,6 +20,11 @@ func isRange(client string) bool {
 	return ok && network.Bits() < min(network.Addr().BitLen(), address.KeyBits)
 }
 
+// isStoredName reports whether a record or a block has word as its name.
+func isStoredName(view *policy.View, word string) bool {
+	return hasRecord(view, word) || view.Get(clientBlock+word) != nil
+}
+
 // ForOneClient reports whether the CLIENT of rule is a single client, and not a list or a range.
 func ForOneClient(rule *policy.Rule) bool { return rule.Client != "" && !isRange(rule.Client) }
 

@@ -2,6 +2,7 @@ package ops
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/report/display"
@@ -40,10 +41,15 @@ func (c *Core) Grant(caller Caller, client, name string, units int64, shown *int
 	})
 }
 
+// currentGrants returns the grants of a client that have not ended at now.
+func currentGrants(view *policy.View, client string, now int64) []policy.Grant {
+	return slices.DeleteFunc(view.Records().Grants(client), func(g policy.Grant) bool { return g.End <= now })
+}
+
 // grantedUnits returns the units of a client's grant in a bucket, or 0 if it has none at now.
 func grantedUnits(view *policy.View, client, bucket string, now int64) int64 {
-	for _, g := range view.Records().Grants(client) {
-		if g.Bucket == bucket && g.End > now {
+	for _, g := range currentGrants(view, client, now) {
+		if g.Bucket == bucket {
 			return g.Units
 		}
 	}

@@ -33,7 +33,7 @@ func FindOverride(view *policy.View, caller Caller, word string) (Override, erro
 		o.Client = holder
 		o.Name = overridePrefix + holder
 	}
-	if len(o.Name) > policy.MaxName && o.hasRecord() {
+	if len(o.Name) > policy.MaxName && hasRecord(view, o.Client) {
 		o.Name = digestName(overridePrefix, o.Client)
 	}
 	if o.key == "" {
@@ -52,11 +52,6 @@ func FindOverride(view *policy.View, caller Caller, word string) (Override, erro
 // digestName returns the name of a policy for a value that is too long to stand in it.
 func digestName(prefix, value string) string {
 	return fmt.Sprintf("%s%.8x", prefix, sha256.Sum256([]byte(value)))
-}
-
-func (o Override) hasRecord() bool {
-	_, exists := o.view.Records().Get(o.Client)
-	return exists
 }
 
 // hasLeftover reports whether the key was taken for a client's name before a record had it.
@@ -88,7 +83,7 @@ func (o Override) Read(body []byte, bounds limit.Bounds) (rule *policy.Rule, war
 	case o.hasLeftover():
 		warnings = []string{"an older policy has this API key in its name, so the policies and their history show it; " +
 			"delete it with DELETE /v1/policies/" + overridePrefix + "KEY, and replace the key"}
-	case !o.hasRecord() && given.Client == "" && !isNetwork(o.Client):
+	case !hasRecord(o.view, o.Client) && given.Client == "" && !isNetwork(o.Client):
 		warnings = []string{"no record has this name or API key, so requests that bring it as an API key do not match; " +
 			"if it is one, delete this policy, add the key with rlserver clients set NAME --add-key-file - and repeat the PUT"}
 	}

@@ -11,6 +11,11 @@ import (
 	"github.com/rlserver/rlserver/report/display"
 )
 
+func hasRecord(view *policy.View, name string) bool {
+	_, exists := view.Records().Get(name)
+	return exists
+}
+
 // ChangedRecord is the outcome of ChangeRecord.
 type ChangedRecord struct {
 	policy.RecordResult
@@ -48,7 +53,7 @@ func (c *Core) ChangeRecord(caller Caller, change policy.RecordChange, done func
 		if err == nil && change.Delete && !stored.Existed {
 			err = ErrNoRecord
 		}
-		if _, exists := view.Records().Get(change.Name); exists || err == nil {
+		if hasRecord(view, change.Name) || err == nil {
 			a.attrs = []any{"client", display.Readable(change.Name)}
 		}
 		if err == nil {

@@ -48,8 +48,7 @@ func (s search) request() (*policy.Request, error) {
 // a record or a block has it, or if s has the attribute address.
 func (s search) plainClient(view *policy.View) string {
 	pairs, _ := input.ParsePairs(s.Attrs) // request refuses others
-	_, hasRecord := view.Records().Get(s.Client)
-	if hasRecord || view.Get(clientBlock+s.Client) != nil || bucketname.Value(pairs, address.Attr) != "" {
+	if isStoredName(view, s.Client) || bucketname.Value(pairs, address.Attr) != "" {
 		return s.Client
 	}
 	return address.Plain(s.Client)
@@ -123,9 +122,8 @@ func (c *Core) ReadTyped(caller Caller, s adminapi.Subject, ranges bool) (_ admi
 		}
 		return s, true
 	}
-	_, hasRecord := view.Records().Get(s.Client)
 	word := address.Plain(strings.TrimSpace(s.Client))
-	if ranges && s.Policy == "" && !hasRecord && adminapi.MeansRange(word) && (isRange(word) || !isNetwork(word)) {
+	if ranges && s.Policy == "" && !hasRecord(view, s.Client) && adminapi.MeansRange(word) && (isRange(word) || !isNetwork(word)) {
 		return adminapi.Subject{Range: word}, false
 	}
 	return s, false

@@ -30,7 +30,7 @@ func (q *inquiry) explanation() adminapi.Explanation {
 		e.Notes = append(e.Notes, note)
 	}
 	if q.kind != kindRange {
-		e.Record = recordRows(q.view.Records(), q.client(), q.now)
+		e.Record = recordRows(q.view, q.client(), q.now)
 	}
 	if err := q.core.ReadOnly(); err != nil {
 		refused := adminapi.Offer{Why: "Nothing can be changed here: " + err.Error() + "."}

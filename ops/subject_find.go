@@ -147,8 +147,7 @@ func (q *inquiry) inGroup(rule *policy.Rule, value string) bool {
 // countsKey reports whether a domain's bucket counts an API key by which the policies know the subject.
 func (q *inquiry) countsKey(domain *envoyconfig.Domain, name bucketname.Name) bool {
 	entries, _ := input.ParsePairs(name.Bucket) // a tag ends them
-	_, hasRecord := q.view.Records().Get(q.word)
-	return domain.Policies && hasRecord && q.isWord(input.Pair{Value: bucketname.Value(entries, "api_key")})
+	return domain.Policies && hasRecord(q.view, q.word) && q.isWord(input.Pair{Value: bucketname.Value(entries, "api_key")})
 }
 
 // isWord reports whether an entry has the typed word, an alias, or the label of either as its value.

@@ -25,8 +25,7 @@ func holderOf(view *policy.View, key string) string { return string(recognize(vi
 // typedHolder returns the client whose API key a search has in place of a name, or "". A word that a record,
 // a block or a link uses as a name stays one.
 func typedHolder(view *policy.View, s search) string {
-	_, named := view.Records().Get(s.Client)
-	if named || s.Bucket != "" || view.Get(clientBlock+s.Client) != nil {
+	if s.Bucket != "" || isStoredName(view, s.Client) {
 		return ""
 	}
 	return holderOf(view, s.Client)
@@ -80,7 +79,7 @@ func hideSecrets(name string, secret func(input.Pair) bool) string {
 
 // keyNote says whose key the subject is, or returns "".
 func (q *inquiry) keyNote() string {
-	if _, ok := q.view.Records().Get(q.client()); !ok || q.secret == "" && !q.typedKey {
+	if !hasRecord(q.view, q.client()) || q.secret == "" && !q.typedKey {
 		return ""
 	}
 	note := "It is an API key of the client " + display.Readable(q.client()) + "."

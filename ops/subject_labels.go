@@ -24,7 +24,7 @@ func clientLabels(secret string) []string { return []string{shownSecret(secret),
 // namedLabel returns the label of a word if a record or a block has that as its name, and otherwise "".
 func namedLabel(view *policy.View, word string) string {
 	for _, name := range clientLabels(word) {
-		if _, hasRecord := view.Records().Get(name); name != word && (hasRecord || view.Get(clientBlock+name) != nil) {
+		if name != word && isStoredName(view, name) {
 			return name
 		}
 	}
@@ -77,8 +77,7 @@ func (q *inquiry) noticeMarks(ctx context.Context) (noticed bool) {
 // grantedName returns the first of a word and its labels that has a record, a grant or an override, or "".
 func grantedName(view *policy.View, word string) string {
 	for _, name := range append([]string{word}, clientLabels(word)...) {
-		_, hasRecord := view.Records().Get(name)
-		if hasRecord || view.Records().Grants(name) != nil || view.Get(overridePrefix+name) != nil {
+		if hasRecord(view, name) || view.Records().Grants(name) != nil || view.Get(overridePrefix+name) != nil {
 			return name
 		}
 	}

@@ -27,12 +27,11 @@ type GrantOffer struct {
 
 // isKnownClient reports whether the subject is one client, and not a misspelled name or a revoked API key.
 func (q *inquiry) isKnownClient(outcome adminapi.Outcome) bool {
-	_, hasRecord := q.view.Records().Get(q.client())
-	return q.client() != "" && q.kind != kindRange && (hasRecord || outcome != adminapi.OutcomeNotFound)
+	return q.client() != "" && q.kind != kindRange && (hasRecord(q.view, q.client()) || outcome != adminapi.OutcomeNotFound)
 }
 
 func (q *inquiry) newPlanOffers() PlanOffers {
-	record, hasRecord := q.view.Records().Get(q.client())
+	record, exists := q.view.Records().Get(q.client())
 	offers := PlanOffers{Client: q.client(), Record: record}
 	limits := filter(q.rows, func(r *foundRow) bool {
 		return r.rule != nil && r.rule.HasBuckets() && !r.Shadow && !r.lifted && !r.unmet
@@ -42,7 +41,7 @@ func (q *inquiry) newPlanOffers() PlanOffers {
 		offers.Notes = append(offers.Notes, "No grant is possible in "+policiesOf(refusing)+
 			": a grant needs a fixed window and one bucket for each client.")
 	}
-	if !hasRecord {
+	if !exists {
 		return offers
 	}
 	offers.Tiers = q.tierChoices(record.Tier)
@@ -81,10 +80,6 @@ func (q *inquiry) lacksGrant(r *foundRow) bool {
 	return err == nil
 }
 
-func (q *inquiry) currentGrants() []policy.Grant {
-	return slices.DeleteFunc(q.view.Records().Grants(q.client()), func(g policy.Grant) bool { return g.End <= q.now })
-}
-
 // tierChoices returns the tiers of the enforced policies that the caller sees. If there are any, it adds the
 // current tier, and "" for none.
 func (q *inquiry) tierChoices(current string) []string {
@@ -114,7 +109,7 @@ func (q *inquiry) planResult(action Action, replaced int64) []string {
 	if denying := filter(q.rows, (*foundRow).denies); len(denying) > 0 {
 		all = append(all, "Requests are denied by "+policiesOf(denying)+".")
 	}
-	for _, g := range q.currentGrants() {
+	for _, g := range currentGrants(q.view, q.client(), q.now) {
 		for _, warning := range q.view.GrantWarnings(g) {
 			all = append(all, "Warning: "+warning+".")
 		}

@@ -15,13 +15,13 @@ import (
 const hashDigits = 8
 
 // recordRows describes the record of a client, and its grants that have not ended at now.
-func recordRows(records *policy.Records, client string, now int64) (rows []adminapi.RecordRow) {
+func recordRows(view *policy.View, client string, now int64) (rows []adminapi.RecordRow) {
 	add := func(name, value string) {
 		if value != "" {
 			rows = append(rows, adminapi.RecordRow{Name: name, Value: display.Readable(value)})
 		}
 	}
-	if record, ok := records.Get(client); ok {
+	if record, ok := view.Records().Get(client); ok {
 		add("tier", record.Tier)
 		for _, name := range slices.Sorted(maps.Keys(record.Attrs)) {
 			add("attribute", name+"="+record.Attrs[name])
@@ -29,10 +29,8 @@ func recordRows(records *policy.Records, client string, now int64) (rows []admin
 		add("anchor", record.Anchor)
 		add("API keys", describeKeys(record.Keys))
 	}
-	for _, g := range records.Grants(client) {
-		if g.End > now {
-			add("grant", display.Grant(g.Units, g.Bucket, g.End))
-		}
+	for _, g := range currentGrants(view, client, now) {
+		add("grant", display.Grant(g.Units, g.Bucket, g.End))
 	}
 	return rows
 }

@@ -35,16 +35,14 @@ func (s *Service) PolicyBucket(name []byte, about *policy.Request) (owner.Bucket
 
 func ruleWithBuckets(view *policy.View, name []byte, now int64) (*policy.Rule, error) {
 	rule := view.Active(string(name), now)
-	if rule == nil {
+	switch {
+	case rule == nil:
 		return nil, decide.Errorf(decide.ErrInvalid, "no policy is named %s; RL.POLICY.LIST lists them", decide.Quote(name))
-	}
-	if rule.Blocks() {
+	case rule.Blocks():
 		return nil, decide.Errorf(decide.ErrInvalid, "policy %s has LIMIT 0 and therefore no buckets; RL.POLICY.DEL lifts the block", decide.Quote(name))
-	}
-	if rule.Exempt {
+	case rule.Exempt:
 		return nil, decide.Errorf(decide.ErrInvalid, "policy %s is an exemption and therefore has no buckets", decide.Quote(name))
-	}
-	if rule.HasPrice {
+	case rule.HasPrice:
 		return nil, decide.Errorf(decide.ErrInvalid, "policy %s is a price and therefore has no buckets; name a policy with COST price", decide.Quote(name))
 	}
 	return rule, nil

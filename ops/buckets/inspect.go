@@ -23,13 +23,12 @@ func (s *Service) InspectBucket(ctx context.Context, name bucketname.Name) (buck
 	}
 	found := s.stateOf(&bucket, s.cfg.Clock())
 	found.Name = name
-	if domain == nil && name.Policy != "" {
-		found.Name = Listed(&bucket) // name may have a secret
-	}
 	var rule *envoyconfig.Rule
 	if domain != nil {
 		rule, found.Name.Bucket = describeDescriptor(domain, name.Bucket, bucket.Name)
 		found.Shadow = domain.Shadow
+	} else if name.Policy != "" {
+		found.Name = Listed(&bucket) // name may have a secret
 	}
 	if rule != nil {
 		found.Spec = rule.Spec
