@@ -61,12 +61,6 @@ func (a *answerCounts) count(c *call) {
 	}
 }
 
-func (a *answerCounts) add(id ruleID, kind answerKind) {
-	if counts := a.countsOf(id); counts != nil {
-		counts[kind].Add(1)
-	}
-}
-
 func (m *match) answer(domain *envoyconfig.Domain) answerKind {
 	switch {
 	case m.rule == nil:
@@ -92,21 +86,22 @@ func answerOf(over, shadow bool) answerKind {
 	}
 }
 
-// countsOf returns a rule's counters, and creates them if needed. It returns nil if there are too
-// many.
-func (a *answerCounts) countsOf(id ruleID) *ruleCounts {
+// add counts an answer. It creates the rule's counters if needed, unless there are too many.
+func (a *answerCounts) add(id ruleID, kind answerKind) {
 	a.mu.RLock()
 	counts, full := a.byRule[id], len(a.byRule) >= maxCounted
 	a.mu.RUnlock()
-	if counts != nil || full {
-		return counts
+	if counts == nil && !full {
+		a.mu.Lock()
+		if a.byRule[id] == nil && len(a.byRule) < maxCounted {
+			a.byRule[id] = new(ruleCounts)
+		}
+		counts = a.byRule[id]
+		a.mu.Unlock()
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.byRule[id] == nil && len(a.byRule) < maxCounted {
-		a.byRule[id] = new(ruleCounts)
+	if counts != nil {
+		counts[kind].Add(1)
 	}
-	return a.byRule[id]
 }
 
 // prune frees the counters of the domains and rules that are not in set.

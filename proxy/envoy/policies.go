@@ -192,7 +192,8 @@ func (s *Server) setClient(c *call) {
 	if text != "" {
 		r.About.Attrs = slices.DeleteFunc(r.About.Attrs, func(a policy.RequestAttr) bool { return string(a.Name) == address.Attr })
 		if r.Address = c.keep(text); !r.ReadAddress() {
-			s.addAttr(c, address.Attr, s.hashed(text))
+			hash := httprate.Hash(text)
+			s.addAttr(c, address.Attr, hash[:min(len(hash), s.maxKey)])
 		}
 	}
 	switch {
@@ -208,11 +209,6 @@ func (s *Server) setClient(c *call) {
 
 // bounded returns value, or its hash if RL.CHECK refuses its length.
 func (s *Server) bounded(value string) string { return httprate.BoundedTo(value, s.maxKey) }
-
-func (s *Server) hashed(value string) string {
-	hash := httprate.Hash(value)
-	return hash[:min(len(hash), s.maxKey)]
-}
 
 // keep returns the bytes of text, which are valid until reset.
 func (c *call) keep(text string) []byte {

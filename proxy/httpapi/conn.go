@@ -5,19 +5,16 @@ import (
 	"net/http"
 	"sync"
 	"time"
-)
 
-// now returns the real time, for socket deadlines, warnings and headers that hold an absolute time.
-func now() time.Time {
-	return time.Now() //nolint:forbidigo // none of them affects a decision
-}
+	"github.com/rlserver/rlserver/internal/base/background"
+)
 
 // deadline returns the time at which timeout expires, or the zero time for a timeout of 0.
 func deadline(timeout time.Duration) time.Time {
 	if timeout == 0 {
 		return time.Time{}
 	}
-	return now().Add(timeout)
+	return background.Now().Add(timeout)
 }
 
 // closeUnusedOnShutdown makes server.Shutdown close the connections that have not sent a request yet,
@@ -66,7 +63,7 @@ type timedConn struct {
 
 // SetReadDeadline replaces a deadline in the future, which net/http sets when a request begins.
 func (c *timedConn) SetReadDeadline(t time.Time) error {
-	if !t.IsZero() && t.After(now()) {
+	if !t.IsZero() && t.After(background.Now()) {
 		t = deadline(c.server.cfg.CommandTimeout())
 	}
 	return c.Conn.SetReadDeadline(t)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/proxy/intake"
 )
 
@@ -177,7 +178,7 @@ func (d *direct) Write(p []byte) (int, error) {
 func (d *direct) finish() []byte {
 	b := appendInt(d.out[:0], "HTTP/1.1 ", int64(d.status))
 	b = append(append(b, ' '), http.StatusText(d.status)...)
-	b = now().UTC().AppendFormat(append(b, "\r\nDate: "...), http.TimeFormat)
+	b = background.Now().UTC().AppendFormat(append(b, "\r\nDate: "...), http.TimeFormat)
 	b = appendInt(b, "\r\nContent-Length: ", int64(len(d.reply)))
 	for name, values := range d.header {
 		for _, value := range values {

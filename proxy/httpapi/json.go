@@ -23,8 +23,11 @@ func (s *Server) jsonRoute(
 	required := decide.FieldsOf(kind&^decide.InRefundLimit).At(decide.Key, decide.Required)
 	subject := fields.At(decide.Key).String()
 	return func(c *call, w http.ResponseWriter, r *http.Request) (int, error) {
-		user, err := s.receive(c, r, command)
+		user, err := s.authenticate(c, r, command)
 		if err != nil {
+			return 0, err
+		}
+		if err := c.readBody(r); err != nil {
 			return 0, err
 		}
 		if err := c.parseBody(fields, required); err != nil {

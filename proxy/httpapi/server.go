@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/ops/buckets"
 	"github.com/rlserver/rlserver/proxy"
 	"github.com/rlserver/rlserver/proxy/access"
@@ -75,7 +76,7 @@ func New(cfg Config) *Server {
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.draining, s.drain = context.WithCancel(s.ctx)
 	s.calls.New = func() any { return new(call) }
-	s.decider = forwardauth.New(forwardAuthRoute, cfg.Config, now)
+	s.decider = forwardauth.New(forwardAuthRoute, cfg.Config, background.Now)
 	post, get := []string{http.MethodPost}, []string{http.MethodGet, http.MethodHead}
 	s.routes = map[string]route{
 		"/v1/allow":        {"allow", post, s.jsonRoute(access.Allow, decide.InAllow, s.allow)},
@@ -180,15 +181,6 @@ func (s *Server) authenticate(c *call, r *http.Request, command string) (access.
 		return nil, err
 	}
 	return user, access.CheckCommand(user, "Authorization", command)
-}
-
-// receive authenticates the caller, and reads the request's body into c.body.
-func (s *Server) receive(c *call, r *http.Request, command string) (access.User, error) {
-	user, err := s.authenticate(c, r, command)
-	if err != nil {
-		return nil, err
-	}
-	return user, c.readBody(r)
 }
 
 func (s *Server) envoy(c *call, w http.ResponseWriter, r *http.Request) (int, error) {

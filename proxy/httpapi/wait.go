@@ -45,7 +45,7 @@ func awaitTurn(w http.ResponseWriter, r *http.Request, delay time.Duration) bool
 	if !ok { // the Server is the handler of another http.Server
 		return background.Sleep(r.Context(), delay)
 	}
-	dropped, err := c.readAhead(now().Add(delay))
+	dropped, err := c.readAhead(background.Now().Add(delay))
 	if dropped {
 		w.Header().Set("Connection", "close") // the caller must send its later requests again
 	}
@@ -70,7 +70,7 @@ func (c *timedConn) readAhead(until time.Time) (dropped bool, err error) {
 			c.ahead = append(c.ahead, buffer[:n]...)
 		}
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			if !now().Before(until) {
+			if !background.Now().Before(until) {
 				return dropped, nil
 			}
 			// Shutdown interrupts the read of a direct connection, but lets its request finish.

@@ -16,14 +16,18 @@ import (
 type statusError struct {
 	status int
 	detail string
+	cause  error // nil unless detail only renames the fields in it
 }
 
 // Error implements error.
 func (e *statusError) Error() string { return e.detail }
 
+// Unwrap lets errors.Is find the kind of the cause.
+func (e *statusError) Unwrap() error { return e.cause }
+
 // Errorf returns an error for which StatusOf gives status.
 func Errorf(status int, format string, a ...any) error {
-	return &statusError{status, fmt.Sprintf(format, a...)}
+	return &statusError{status: status, detail: fmt.Sprintf(format, a...)}
 }
 
 // StatusOf returns the HTTP status that reports err.
@@ -63,12 +67,12 @@ var respWords = regexp.MustCompile(`"(\\.|[^"\\])*"|\b(an ATTR|[A-Z]+)\b`)
 // WithFieldNames returns an error of the engine with the names of JSON fields in place of RESP options.
 func WithFieldNames(err error) error {
 	if errors.Is(err, decide.ErrTooManyAttrs) {
-		return &renamedError{err, fmt.Sprintf("attrs may have at most %d entries", decide.MaxAttrs)}
+		return &statusError{StatusOf(err), fmt.Sprintf("attrs may have at most %d entries", decide.MaxAttrs), err}
 	}
 	if bad, ok := errors.AsType[*limit.ArgError](err); ok && bad.Arg == "ATTR" {
-		return &renamedError{err, "attrs " + bad.Msg} // Msg begins with an attribute's name, which may be any word
+		return &statusError{StatusOf(err), "attrs " + bad.Msg, err} // Msg begins with an attribute's name, which may be any word
 	}
-	return &renamedError{err, respWords.ReplaceAllStringFunc(err.Error(), fieldName)}
+	return &statusError{StatusOf(err), respWords.ReplaceAllStringFunc(err.Error(), fieldName), err}
 }
 
 // fieldName returns the name in JSON of an option of a decision. It returns any other word unchanged.
@@ -83,15 +87,3 @@ func fieldName(word string) string {
 	}
 	return word
 }
-
-// renamedError is an error with another text.
-type renamedError struct {
-	cause error
-	text  string
-}
-
-// Error implements error.
-func (e *renamedError) Error() string { return e.text }
-
-// Unwrap lets errors.Is find the kind of the cause.
-func (e *renamedError) Unwrap() error { return e.cause }
