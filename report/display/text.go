@@ -16,14 +16,12 @@ func Readable(key string) string {
 	for len(key) > 0 {
 		r, size := utf8.DecodeRuneInString(key)
 		switch {
-		case r == utf8.RuneError && size == 1:
+		case r == utf8.RuneError && size == 1, r < ' ' && r != '\n' && r != '\r' && r != '\t', r == 0x7f:
 			fmt.Fprintf(&b, `\x%02x`, key[0])
 		case r == '\\':
 			b.WriteString(`\\`)
 		case strconv.IsPrint(r):
 			b.WriteRune(r)
-		case r < ' ' && r != '\n' && r != '\r' && r != '\t', r == 0x7f:
-			fmt.Fprintf(&b, `\x%02x`, key[0])
 		default:
 			quoted := strconv.QuoteRuneToASCII(r)
 			b.WriteString(quoted[1 : len(quoted)-1])
@@ -78,22 +76,16 @@ func Bytes(bytes int64) string {
 
 // Duration formats d in its two largest units, such as "3d 4h", "12m 5s" or "8s".
 func Duration(d time.Duration) string {
-	units := []struct {
-		name string
-		unit time.Duration
-	}{{"d", 24 * time.Hour}, {"h", time.Hour}, {"m", time.Minute}, {"s", time.Second}}
-	d = max(d, 0)
-	for i, u := range units {
-		if d < u.unit {
-			continue
-		}
-		text := strconv.FormatInt(int64(d/u.unit), 10) + u.name
-		if i+1 < len(units) {
-			text += " " + strconv.FormatInt(int64(d%u.unit/units[i+1].unit), 10) + units[i+1].name
-		}
-		return text
+	const day = 24 * time.Hour
+	switch {
+	case d >= day:
+		return fmt.Sprintf("%dd %dh", d/day, d%day/time.Hour)
+	case d >= time.Hour:
+		return fmt.Sprintf("%dh %dm", d/time.Hour, d%time.Hour/time.Minute)
+	case d >= time.Minute:
+		return fmt.Sprintf("%dm %ds", d/time.Minute, d%time.Minute/time.Second)
 	}
-	return "0s"
+	return fmt.Sprintf("%ds", max(d, 0)/time.Second)
 }
 
 // Ago says how long before now a time was. Both are Unix nanoseconds.
