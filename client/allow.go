@@ -118,7 +118,7 @@ func (c *Client) Allow(ctx context.Context, key string, limit Limit, options ...
 	if err := limit.validate(); err != nil {
 		return Decision{}, err
 	}
-	return c.decide(ctx, decisionKey{subject: key, limit: limit}, newCallOptions(options))
+	return c.decide(ctx, decisionKey{subject: key, limit: limit}, callOptions{cost: 1}.with(options))
 }
 
 // Request holds the attributes that the server matches against its policies.
@@ -171,7 +171,7 @@ type decisionKey struct {
 // requestKey returns ErrInvalid if the server would refuse the request's URI or Address, or the length of its APIKey.
 func requestKey(request Request) (decisionKey, error) {
 	q := decisionKey{subject: request.Client, policies: true, tier: request.Tier, endpoint: normalizeEndpoint(request.Endpoint)}
-	apiKey := request.apiKey()
+	apiKey := apikey.Shorten(request.APIKey)
 	if len(apiKey) > apikey.Max {
 		return q, fmt.Errorf("%w: %w: its words have over %d bytes", ErrInvalid, apikey.ErrRefused, apikey.Max)
 	}
@@ -267,7 +267,7 @@ func (q *decisionKey) appendAttributes(args []string, opts callOptions) []string
 		args = append(args, "TIER", q.tier)
 	}
 	if q.loose {
-		args = append(args, "URI", uri.WithQuery(uri.Of(q.endpoint, q.asSent), opts.query))
+		args = append(args, "URI", uri.Of(q.endpoint, q.asSent, opts.query))
 	} else if q.endpoint != "" {
 		args = append(args, "ENDPOINT", q.endpoint)
 	}

@@ -13,9 +13,6 @@ import (
 // keeps a decisionKey within the 128 bytes that a map stores without an allocation.
 type keyHash [sha256.Size / 2]byte
 
-// apiKey returns the key to send.
-func (r *Request) apiKey() string { return apikey.Shorten(r.APIKey) }
-
 func hashOf(secret string) keyHash {
 	if secret == "" {
 		return keyHash{}
@@ -27,12 +24,13 @@ func hashOf(secret string) keyHash {
 func (q *decisionKey) hasAPIKey() bool { return q.apiKey != keyHash{} }
 
 // withoutAPIKey returns the request that q equals if no record has its key.
-func (q *decisionKey) withoutAPIKey() decisionKey { return q.withAPIKey("") }
+func (q *decisionKey) withoutAPIKey() *decisionKey { return q.withAPIKey(keyHash{}) }
 
-func (q *decisionKey) withAPIKey(apiKey string) decisionKey {
+// withAPIKey is small enough to be inlined, so its result needs no allocation.
+func (q *decisionKey) withAPIKey(apiKey keyHash) *decisionKey {
 	key := *q
-	key.apiKey = hashOf(apiKey)
-	return key
+	key.apiKey = apiKey
+	return &key
 }
 
 // credential returns the second word of a value such as "Token KEY", or else "". The reply does not say
@@ -55,8 +53,8 @@ func (r *policyCache) withKnownKey(q *decisionKey, value string, now time.Durati
 		personal = q
 	}
 	for part := range apikey.Parts([]byte(value)) {
-		other := new(q.withAPIKey(string(part)))
-		if cached := r.blocks.find(other); cached != nil && !cached.decision.Allowed {
+		other := q.withAPIKey(hashOf(string(part)))
+		if cached := r.findBlock(other); cached != nil && !cached.decision.Allowed {
 			return other
 		}
 		if personal == nil && findMatch(r.personal, other, now) != nil {

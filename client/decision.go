@@ -19,18 +19,10 @@ const (
 
 // String returns the name of the source as used in metric labels.
 func (s Source) String() string {
-	switch s {
-	case Counted:
-		return "counted"
-	case Remembered:
-		return "remembered"
-	case Prefetched:
-		return "prefetched"
-	case FellBack:
-		return "fallback"
-	default:
+	if s > FellBack {
 		return "unknown"
 	}
+	return [...]string{Counted: "counted", Remembered: "remembered", Prefetched: "prefetched", FellBack: "fallback"}[s]
 }
 
 // Decision is the result of Allow or Check, or of a Reservation. For a Concurrency limit, Wait and

@@ -4,10 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
 	"slices"
+	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/rlserver/rlserver/client/internal/uri"
@@ -29,9 +28,6 @@ const (
 // closedWait is the Wait of a fallback denial when no bucket can provide a real one.
 const closedWait = 100 * time.Millisecond
 
-// shareWait is the longest Wait that follows from this client's share alone, which counts only during the outage.
-const shareWait = time.Second
-
 // fallBack decides locally after the request to the server failed with err. It returns an error for
 // invalid arguments, a refusal, a closed client, a canceled ctx and the Fail mode. The localCharge is nil
 // unless the Local fallback allowed a reservation.
@@ -49,7 +45,7 @@ func (c *Client) fallBack(ctx context.Context, q *decisionKey, opts callOptions,
 	if fallback == Fail {
 		return Decision{}, nil, err
 	}
-	if d, blocked := c.policyCache.blocks.lookup(q, now); blocked && !policy.exempt {
+	if d, blocked := c.policyCache.lookupBlock(q, now); blocked && !policy.exempt {
 		d.Source, d.Cause = FellBack, err
 		return d, nil, nil
 	}
@@ -81,99 +77,12 @@ func (c *Client) fallbackFor(q *decisionKey, opts callOptions) (cachedPolicy, Fa
 		policy = *c.policyCache.lookup(q, c.now())
 	}
 	if policy.name == "" && opts.query != "" {
-		policy = *c.policyCache.findSelected(q, c.now())
+		policy = *cmp.Or(findMatch(c.policyCache.selected, q.withoutAPIKey(), c.now()), &cachedPolicy{})
 	}
 	if policy.exempt && opts.fallback == Closed {
 		policy = cachedPolicy{} // a denial by a policy without units would look like a block
 	}
 	return policy, cmp.Or(opts.fallback, policy.fallback, c.options.Fallback)
-}
-
-// maxLocalKeys limits the keys of the Local fallback, to about 25 MB of memory with one limit each.
-const maxLocalKeys = 1 << 16
-
-// unitRounding keeps times that were rounded to nanoseconds from making a count of units wrong by one.
-const unitRounding = 1e-6
-
-// localLimiter implements the Local fallback with in-process token buckets. Each bucket starts full
-// and enforces the limit divided by the fleet size.
-// The limit includes its overage, but no grant. Other processes' reservations are unknown.
-type localLimiter struct {
-	fleetSize int64
-
-	mu   sync.Mutex
-	keys map[decisionKey]*localKey // without their limits
-}
-
-// decide applies this client's share of limit (the limit divided by the fleet size) to the local
-// bucket q, and stores the result in d.
-func (s *localLimiter) decide(d *Decision, q decisionKey, limit Limit, opts callOptions, now time.Duration) {
-	capacity := limit.capacity()
-	burst := max(1, capacity/s.fleetSize)
-	unit := s.refillTime(limit)
-	d.Limit = burst
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	key, b := s.bucket(q, limit, now)
-	pause := key.pausedUntil - now
-	debt := max(0, b.fullAt-now, pause) // the time until the bucket is full
-	free := max(0, int64(float64(burst)-float64(debt)/unit+unitRounding))
-	if pause > 0 && limit.Algorithm != LeakyBucket {
-		free = 0
-	}
-	cost := opts.cost
-	if opts.atMost {
-		cost = min(cost, max(free, 1))
-	}
-	switch {
-	case cost > capacity:
-		d.Wait = Never
-	case cost > burst:
-		d.Wait = closedWait
-	case cost > free:
-		wait := debt - nanoseconds(float64(burst-cost)*unit)
-		d.Wait = roundUp(max(min(wait, shareWait), s.certainWait(limit, wait), pause))
-	default:
-		d.Allowed, d.Granted = true, cost
-		if limit.Algorithm == LeakyBucket {
-			d.Wait = roundUp(debt)
-		}
-		debt += nanoseconds(float64(cost) * unit)
-		free -= cost
-		if !opts.peek && cost > 0 {
-			b.fullAt = now + debt
-		}
-	}
-	d.Remaining = free
-	if limit.Algorithm != LeakyBucket { // a queue really lasts until its reset
-		debt = max(min(debt, shareWait), s.certainWait(limit, debt))
-	}
-	d.Reset = max(roundUp(debt), d.Wait)
-}
-
-// certainWait returns how much of a wait for this client's share also holds for the whole limit. That is
-// known only if the share has the whole capacity: without a fleet, or with a capacity of one unit.
-func (s *localLimiter) certainWait(limit Limit, wait time.Duration) time.Duration {
-	if s.fleetSize > 1 && limit.capacity() > 1 {
-		return 0
-	}
-	// A fleet of 3 refills a limit of 1 per hour in 3 hours, which is 2 hours later than the server.
-	later := float64(limit.Window) * float64(s.fleetSize-1) / float64(limit.Units)
-	return wait - nanoseconds(later)
-}
-
-// refillTime returns the nanoseconds in which this client's share of limit refills one unit.
-func (s *localLimiter) refillTime(limit Limit) float64 {
-	return float64(limit.Window) * float64(s.fleetSize) / float64(limit.Units)
-}
-
-// nanoseconds converts n to a duration, capped at about 73 years so that sums cannot overflow.
-func nanoseconds(n float64) time.Duration { return time.Duration(min(n, math.MaxInt64/4)) }
-
-// roundUp rounds d up to whole milliseconds, the resolution of server replies.
-func roundUp(d time.Duration) time.Duration {
-	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
 }
 
 // cachedPolicy holds the fields of a policy that a fallback needs.
@@ -249,4 +158,20 @@ func (r *cachedPolicy) group(q *decisionKey, value string) string {
 		}
 	}
 	return value
+}
+
+// costOf returns the units that the policy charges for a call: the value of the policy's cost
+// attribute if the call has one, and otherwise the call's own cost.
+func (r *cachedPolicy) costOf(q *decisionKey, opts callOptions) int64 {
+	if r.cost == "" {
+		return opts.cost
+	}
+	if cost := opts.attrCosts.Find(r.cost); cost != nil {
+		return cost.Units
+	}
+	value, _ := q.value(r.cost)
+	if units, err := strconv.ParseUint(value, 10, 64); err == nil {
+		return int64(min(units, maxUnits))
+	}
+	return opts.cost
 }

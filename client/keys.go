@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strconv"
 	"time"
 
@@ -27,9 +26,7 @@ type Bucket struct {
 }
 
 // bucketCommand sends a command about bucket. The bucket's options follow args.
-func (c *Client) bucketCommand(
-	ctx context.Context, name string, bucket Bucket, args ...string,
-) (rueidis.RedisMessage, error) {
+func (c *Client) bucketCommand(ctx context.Context, name string, bucket Bucket, args ...string) rueidis.RedisResult {
 	if bucket.Policy == "" {
 		return c.command(ctx, name, bucket.Key, args...)
 	}
@@ -37,12 +34,10 @@ func (c *Client) bucketCommand(
 }
 
 // requestCommand sends a command about the client of request. The other fields of request follow args.
-func (c *Client) requestCommand(
-	ctx context.Context, name string, request Request, args ...string,
-) (rueidis.RedisMessage, error) {
+func (c *Client) requestCommand(ctx context.Context, name string, request Request, args ...string) rueidis.RedisResult {
 	q, err := requestKey(request)
 	if err != nil {
-		return rueidis.RedisMessage{}, err
+		return rueidis.NewErrorResult(err)
 	}
 	return c.command(ctx, name, q.subject, q.appendAttributes(args, request.callOptions(0))...)
 }
@@ -57,32 +52,21 @@ func (c *Client) Refund(ctx context.Context, bucket Bucket, units int64) (int64,
 		}
 		args = append(args, strconv.FormatInt(limit.Units, 10), formatWindow(limit.Window))
 	}
-	reply, err := c.bucketCommand(ctx, "RL.REFUND", bucket, args...)
-	if err != nil {
-		return 0, err
-	}
-	fields, err := reply.ToArray()
-	if err != nil || len(fields) != 2 {
-		return 0, fmt.Errorf("%w: malformed RL.REFUND reply", ErrUnavailable)
-	}
-	return fields[0].ToInt64()
+	refunded, _, err := readPair(c.bucketCommand(ctx, "RL.REFUND", bucket, args...), "RL.REFUND")
+	return refunded, err
 }
 
 // Reset makes all units of a bucket, or of all buckets of a key, available again, and ends its penalty.
 // It returns false if there was nothing to reset. It requires administrator rights.
 func (c *Client) Reset(ctx context.Context, bucket Bucket) (bool, error) {
-	return readBool(c.bucketCommand(ctx, "RL.RESET", bucket))
+	return c.bucketCommand(ctx, "RL.RESET", bucket).AsBool()
 }
 
 // ResetClient releases a client: it resets the client's own buckets in all policies but quotas, and ends
 // their penalties. It returns the number of buckets that it changed. The request needs only Client, unless
 // a policy's Per has more attributes. ResetClient lifts no block, and requires administrator rights.
 func (c *Client) ResetClient(ctx context.Context, request Request) (int64, error) {
-	reply, err := c.bucketCommand(ctx, "RL.RESET", Bucket{Policy: "*", Request: request})
-	if err != nil {
-		return 0, err
-	}
-	return reply.AsInt64()
+	return c.bucketCommand(ctx, "RL.RESET", Bucket{Policy: "*", Request: request}).AsInt64()
 }
 
 // Usage describes the current state of a bucket.
@@ -104,16 +88,7 @@ type Usage struct {
 // Inspect returns the state of a bucket without changing it. It returns false if the server has no
 // usage on record for the bucket.
 func (c *Client) Inspect(ctx context.Context, bucket Bucket) (Usage, bool, error) {
-	reply, err := c.bucketCommand(ctx, "RL.INSPECT", bucket)
-	if err != nil || reply.IsNil() {
-		return Usage{}, false, err
-	}
-	var r replyReader
-	usage := r.usage(reply)
-	if err := r.err("RL.INSPECT"); err != nil {
-		return Usage{}, false, err
-	}
-	return usage, true, nil
+	return readReply(c.bucketCommand(ctx, "RL.INSPECT", bucket), "RL.INSPECT", (*replyReader).usage)
 }
 
 func (r *replyReader) usage(reply rueidis.RedisMessage) Usage {
@@ -135,7 +110,7 @@ func (r *replyReader) usage(reply rueidis.RedisMessage) Usage {
 }
 
 // command sends a command that has no fallback. If ctx has no deadline, commandTimeout applies.
-func (c *Client) command(ctx context.Context, name, key string, args ...string) (rueidis.RedisMessage, error) {
+func (c *Client) command(ctx context.Context, name, key string, args ...string) rueidis.RedisResult {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, commandTimeout)
@@ -144,11 +119,61 @@ func (c *Client) command(ctx context.Context, name, key string, args ...string) 
 	reply, err := c.nodes.do(ctx, name, key, args)
 	switch {
 	case err == nil:
-		return reply, nil
 	case c.ctx.Err() != nil:
-		return reply, ErrClosed
+		err = ErrClosed
 	case errors.Is(ctx.Err(), context.Canceled):
-		return reply, ctx.Err()
+		err = ctx.Err()
 	}
-	return reply, err
+	return rueidis.NewResult(reply, err)
+}
+
+// PolicyUsage is how much of one policy's limit a client has used.
+type PolicyUsage struct {
+	Policy    string
+	Limit     int64 // includes Granted, but not Overage
+	Used      int64
+	Remaining int64         // of Limit
+	Reset     time.Duration // time until all units are available again, or until an unused fixed window ends
+	Granted   int64         // the units of the client's grant
+
+	// These are zero unless the policy has fixed windows.
+	Start, End time.Time
+	Over       int64 // the used units that are not included
+	Overage    int64 // as in Policy
+
+	// Per has the values other than the client that select the bucket, such as "model=small". Only AllUsage sets it.
+	Per string
+}
+
+// Usage lists the policies that apply to request, without charging them. It has no fallback.
+func (c *Client) Usage(ctx context.Context, request Request) ([]PolicyUsage, error) {
+	return c.usage(ctx, request)
+}
+
+// AllUsage is like Usage, but lists the blocks of request and each of the client's own buckets, whatever the
+// endpoint.
+func (c *Client) AllUsage(ctx context.Context, request Request) ([]PolicyUsage, error) {
+	return c.usage(ctx, request, "ALL")
+}
+
+func (c *Client) usage(ctx context.Context, request Request, options ...string) ([]PolicyUsage, error) {
+	usage, _, err := readReply(c.requestCommand(ctx, "RL.USAGE", request, options...), "RL.USAGE", (*replyReader).policyUsage)
+	return usage, err
+}
+
+func (r *replyReader) policyUsage(reply rueidis.RedisMessage) (usage []PolicyUsage) {
+	for _, row := range r.array(reply) {
+		fields := r.fields(row)
+		u := PolicyUsage{
+			Policy: fields.text("policy"), Limit: fields.integer("limit"), Granted: fields.integer("granted"),
+			Used: fields.integer("used"), Remaining: fields.integer("remaining"),
+			Reset: milliseconds(fields.integer("reset_ms")), Per: fields.text("per"),
+			Over: fields.integer("over"), Overage: fields.integer("overage"),
+		}
+		if end := fields.integer("end_ms"); end != 0 {
+			u.Start, u.End = time.UnixMilli(fields.integer("start_ms")), time.UnixMilli(end)
+		}
+		usage = append(usage, u)
+	}
+	return usage
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"github.com/rlserver/rlserver/internal/request/apikey"
 	"github.com/rlserver/rlserver/internal/request/attrcost"
 	"github.com/rlserver/rlserver/internal/request/urlpath"
 )
@@ -24,13 +25,9 @@ type callOptions struct {
 // Option changes a single call of Allow, Check, Reserve or ReserveCheck.
 type Option func(callOptions) callOptions
 
-func newCallOptions(options []Option) callOptions {
-	return callOptions{cost: 1}.with(options)
-}
-
 // callOptions returns the options of a call about r, which hold what its decisionKey must not.
 func (r *Request) callOptions(cost int64) callOptions {
-	return callOptions{cost: cost, apiKey: r.apiKey(), query: urlpath.Query(r.URI)}
+	return callOptions{cost: cost, apiKey: apikey.Shorten(r.APIKey), query: urlpath.Query(r.URI)}
 }
 
 func (opts callOptions) with(options []Option) callOptions {
@@ -44,6 +41,18 @@ func (opts callOptions) with(options []Option) callOptions {
 // that count prices. A cost of 0 reads the bucket without charging it.
 func Cost(units int64) Option {
 	return func(opts callOptions) callOptions { opts.cost, opts.ownCost = units, true; return opts }
+}
+
+// AttrCost sets the cost for the policies whose Cost is name, such as "tokens". Other policies still
+// charge the cost of the call. Pass it to Check, WaitCheck, ReserveCheck or Reservation.Settle.
+//
+// Prefer it to a number in Request.Attrs, which it overrides. The client cannot tell that such a
+// number is a cost, so it does not return those units after a failed ReserveCheck.
+func AttrCost(name string, units int64) Option {
+	return func(opts callOptions) callOptions {
+		opts.attrCosts = opts.attrCosts.With(name, units)
+		return opts
+	}
 }
 
 // AtMost allows a partial grant if fewer units than the cost are available. Decision.Granted holds

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -18,10 +19,10 @@ type policyCache struct {
 	matches  *lossyCache[policyMatch]   // keyed by request, as far as the policy's reach depends on it
 	personal *lossyCache[policyMatch]   // keyed by the whole request, if a record may have chosen the policy
 	selected *lossyCache[policyMatch]   // keyed by the request without its API key, if its query chose the policy
-	blocks   blockCache
-	exempt   exemptCache
-	fetching atomic.Bool   // a decision has started a fetch in the background
-	gate     chan struct{} // lets one fetch run at a time, because a policy can have megabytes of lists
+	exempt   *lossyCache[policyVersion] // keyed by exactly the request, so that it gets no policy of other clients
+	blocks   *lossyCache[denial]        // the requests that a block has denied, so that an outage does not lift it
+	fetching atomic.Bool                // a decision has started a fetch in the background
+	gate     chan struct{}              // lets one fetch run at a time, because a policy can have megabytes of lists
 }
 
 // policyMatch records which policy decided a request, and when (Client.now).
@@ -45,8 +46,8 @@ func newPolicyCache() policyCache {
 		policies: newLossyCache[*cachedPolicy](size), matches: newLossyCache[policyMatch](size),
 		personal: newLossyCache[policyMatch](personalSize),
 		selected: newLossyCache[policyMatch](size),
-		blocks:   blockCache{denials: newLossyCache[denial](size)},
-		exempt:   exemptCache{requests: newLossyCache[policyVersion](size)},
+		blocks:   newLossyCache[denial](size),
+		exempt:   newLossyCache[policyVersion](size),
 		gate:     make(chan struct{}, 1),
 	}
 }
@@ -55,7 +56,7 @@ func newPolicyCache() policyCache {
 // same request from another client and reaches q. It returns an empty policy if there is none, or if
 // it has expired.
 func (r *policyCache) lookup(q *decisionKey, now time.Duration) *cachedPolicy {
-	if id := r.exempt.requests.get(q); id != nil {
+	if id := r.exempt.get(q); id != nil {
 		if exemption := r.version(*id); exemption != nil && exemption.exempt && !exemption.expired(now) {
 			return exemption
 		}
@@ -80,8 +81,7 @@ func (r *policyCache) findPersonal(q *decisionKey, now time.Duration) *cachedPol
 	if policy := findMatch(r.personal, q, now); policy != nil || !q.hasAPIKey() {
 		return policy
 	}
-	keyless := q.withoutAPIKey()
-	return findMatch(r.personal, &keyless, now)
+	return findMatch(r.personal, q.withoutAPIKey(), now)
 }
 
 // findMatch returns the policy for q or for another spelling of its URI, or nil.
@@ -108,6 +108,16 @@ func (r *policyCache) version(id policyVersion) *cachedPolicy {
 	return nil
 }
 
+// recordExemption notes whether an exemption made the server's decision for q.
+func (r *policyCache) recordExemption(q *decisionKey, d *Decision) {
+	id := policyVersion{d.Policy, d.Version}
+	if exempt := d.Allowed && d.Policy != "" && d.Units == 0; !exempt {
+		r.exempt.remove(q)
+	} else if last := r.exempt.get(q); last == nil || *last != id {
+		r.exempt.put(q, id)
+	}
+}
+
 // policyFetchBackoff is the pause after a failed policy fetch. Without it, a user who may not read
 // policies would send a failing fetch with every decision.
 const policyFetchBackoff = time.Second
@@ -115,35 +125,35 @@ const policyFetchBackoff = time.Second
 // cachePolicy records which policy decided q. It fetches an unknown policy version in the
 // background, with at most one fetch in flight.
 func (c *Client) cachePolicy(q *decisionKey, id policyVersion) {
-	cached := c.policyCache.version(id)
-	if cached == nil {
-		if c.policyCache.fetching.CompareAndSwap(false, true) {
-			asked := *q
-			c.tasks.Go(func() {
-				defer c.policyCache.fetching.Store(false)
-				if fetched, err := c.fetchPolicy(c.ctx, id); err == nil {
-					c.policyCache.record(&asked, fetched, c.now())
-				} else {
-					background.Sleep(c.ctx, policyFetchBackoff)
-				}
-			})
-		}
-		return
+	if cached := c.policyCache.version(id); cached != nil {
+		c.policyCache.record(q, cached, c.now())
+	} else if c.policyCache.fetching.CompareAndSwap(false, true) {
+		asked := *q
+		c.tasks.Go(func() {
+			defer c.policyCache.fetching.Store(false)
+			if fetched, err := c.fetchPolicy(c.ctx, id); err == nil {
+				c.policyCache.record(&asked, fetched, c.now())
+			} else {
+				background.Sleep(c.ctx, policyFetchBackoff)
+			}
+		})
 	}
-	c.policyCache.record(q, cached, c.now())
 }
 
 // record remembers that policy decided q, so that a fallback can apply the policy during an outage.
 // Other requests get the policy only if it did not depend on a record.
 func (r *policyCache) record(q *decisionKey, policy *cachedPolicy, now time.Duration) {
 	if policy.exempt {
-		return // exemptCache holds it, for no other request
+		return // r.exempt holds it, for no other request
 	}
 	if anyHost, found := q.withoutHost(); found && !policy.readsHost {
 		r.record(&anyHost, policy, now)
 	}
 	if policy.selectedByQuery(q) {
-		r.recordSelected(q, policy, now)
+		// It is kept apart, because a visitor must not be able to choose the policy that a fallback applies.
+		for key := range q.withoutAPIKey().filedUnder {
+			recordUnder(r.selected, &key, policy, now)
+		}
 		return
 	}
 	general := policy.matchesAsSent(q) && r.recordGeneral(q, policy, now)
@@ -158,8 +168,7 @@ func (r *policyCache) record(q *decisionKey, policy *cachedPolicy, now time.Dura
 // recordGeneral stores a policy that matches q as sent for all requests within its reach. It returns
 // false if it leaves a recent policy in place that the record of q's client may have hidden.
 func (r *policyCache) recordGeneral(q *decisionKey, policy *cachedPolicy, now time.Duration) bool {
-	keyless := q.withoutAPIKey()
-	within := keyless.within(policy.reach)
+	within := q.withoutAPIKey().within(policy.reach)
 	for key := range within.filedUnder {
 		last := r.matches.get(&key)
 		if last != nil && !last.policy.expired(now) && now-last.at < closedPrecedence && policy.mayHide(last.policy, q) {
@@ -201,8 +210,11 @@ func (c *Client) fetchPolicy(ctx context.Context, id policyVersion) (*cachedPoli
 	if cached := c.policyCache.version(id); cached != nil { // the previous holder of the gate has fetched it
 		return cached, nil
 	}
-	name := id.name
-	policy, found, err := c.briefPolicy(ctx, name)
+	name, brief := id.name, []string(nil)
+	if strings.HasPrefix(name, "allowlist:") { // each refresh of such a list is a new version
+		brief = []string{"BRIEF"}
+	}
+	policy, found, err := readReply(c.command(ctx, "RL.POLICY.GET", name, brief...), "policy", (*replyReader).policy)
 	if err != nil {
 		return nil, err
 	}

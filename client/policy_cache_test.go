@@ -43,7 +43,7 @@ func TestClosedPrecedence(t *testing.T) {
 // the gate of its expired denial.
 func TestExemptionEndsDenial(t *testing.T) {
 	c := &Client{denials: newLossyCache[denial](2)}
-	q, opts := &decisionKey{subject: "ada", policies: true}, newCallOptions(nil)
+	q, opts := &decisionKey{subject: "ada", policies: true}, callOptions{cost: 1}
 	c.updateDenials(q, opts, 0, Decision{Policy: "free", Units: 1, Wait: time.Second})
 	c.updateDenials(q, opts, time.Second, Decision{Allowed: true, Policy: "staff"})
 	if _, hit, expired := c.cachedDenial(q, opts, time.Second); hit || expired != nil {

@@ -152,3 +152,13 @@ func (c *Client) refundAllUnused() {
 	}
 	refunds.Wait()
 }
+
+// discardPrefetched drops the prefetched units of all limits of a key without a refund.
+func (c *Client) discardPrefetched(key string) {
+	for i := range c.prefetched.cells {
+		if e := c.prefetched.cells[i].Load(); e != nil && e.key.subject == key {
+			c.prefetched.remove(&e.key) // a prefetch may be in flight
+			e.value.drainAll()
+		}
+	}
+}

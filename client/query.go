@@ -1,10 +1,8 @@
 package client
 
 import (
-	"cmp"
 	"slices"
 	"strings"
-	"time"
 )
 
 // The query of a URI is no part of a decisionKey, so a visitor gets no entry in a cache and no local
@@ -47,25 +45,6 @@ func (r *policyCache) deniesAnyQuery(q *decisionKey, denied *Decision) bool {
 	if policy == nil || policy.cost != "" {
 		return false
 	}
-	return !policy.readsQuery(q)
-}
-
-// readsQuery reports whether the query of q can choose the policy, its bucket or a contender for that.
-func (r *cachedPolicy) readsQuery(q *decisionKey) bool {
-	return r.selectedByQuery(q) || strings.Contains(r.per, queryPrefix) || strings.Contains(r.fair, queryPrefix)
-}
-
-// recordSelected remembers a policy that the query of q has selected. It is kept apart, because a
-// visitor must not be able to choose the policy that a fallback applies.
-func (r *policyCache) recordSelected(q *decisionKey, policy *cachedPolicy, now time.Duration) {
-	keyless := q.withoutAPIKey()
-	for key := range keyless.filedUnder {
-		recordUnder(r.selected, &key, policy, now)
-	}
-}
-
-// findSelected returns the policy of recordSelected, or an empty one.
-func (r *policyCache) findSelected(q *decisionKey, now time.Duration) *cachedPolicy {
-	keyless := q.withoutAPIKey()
-	return cmp.Or(findMatch(r.selected, &keyless, now), &cachedPolicy{})
+	choosesBucket := strings.Contains(policy.per, queryPrefix) || strings.Contains(policy.fair, queryPrefix)
+	return !choosesBucket && !policy.selectedByQuery(q)
 }

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/redis/rueidis"
+
 	"github.com/rlserver/rlserver/internal/request/httprate"
 )
 
@@ -53,11 +55,7 @@ func (c *Client) SetRecord(ctx context.Context, change RecordChange) (int64, err
 	if err := checkSize("RL.CLIENT.SET", change.Name, words); err != nil {
 		return 0, fmt.Errorf("%w: the change %w", ErrInvalid, err)
 	}
-	reply, err := c.command(ctx, "RL.CLIENT.SET", change.Name, words...)
-	if err != nil {
-		return 0, err
-	}
-	return reply.ToInt64()
+	return c.command(ctx, "RL.CLIENT.SET", change.Name, words...).ToInt64()
 }
 
 // arguments returns the arguments of RL.CLIENT.SET that follow the name.
@@ -90,11 +88,10 @@ func (change *RecordChange) arguments() (words []string) {
 
 // Record returns the named client's record, or false if it has none.
 func (c *Client) Record(ctx context.Context, name string) (Record, bool, error) {
-	reply, err := c.command(ctx, "RL.CLIENT.GET", name)
-	if err != nil || reply.IsNil() {
-		return Record{}, false, err
-	}
-	var r replyReader
+	return readReply(c.command(ctx, "RL.CLIENT.GET", name), "RL.CLIENT.GET", (*replyReader).record)
+}
+
+func (r *replyReader) record(reply rueidis.RedisMessage) Record {
 	fields := r.fields(reply)
 	record := Record{
 		Name: fields.text("name"), Tier: fields.text("tier"), Attrs: fields.attrs(), Anchor: fields.text("anchor"),
@@ -105,15 +102,12 @@ func (c *Client) Record(ctx context.Context, name string) (Record, bool, error) 
 		end := time.UnixMilli(grant.integer("end_ms"))
 		record.Grants = append(record.Grants, Grant{Bucket: grant.text("bucket"), Units: grant.integer("units"), End: end})
 	}
-	if err := r.err("RL.CLIENT.GET"); err != nil {
-		return Record{}, false, err
-	}
-	return record, true, nil
+	return record
 }
 
 // DeleteRecord deletes the named client's record and reports whether it existed.
 func (c *Client) DeleteRecord(ctx context.Context, name string) (bool, error) {
-	return readBool(c.command(ctx, "RL.CLIENT.DEL", name))
+	return c.command(ctx, "RL.CLIENT.DEL", name).AsBool()
 }
 
 // SetGrant raises the named client's limit in a FixedWindow policy by units, until its current window
@@ -121,13 +115,10 @@ func (c *Client) DeleteRecord(ctx context.Context, name string) (bool, error) {
 func (c *Client) SetGrant(
 	ctx context.Context, name, policy string, units int64,
 ) (previous int64, end time.Time, err error) {
-	reply, err := c.command(ctx, "RL.GRANT", name, strconv.FormatInt(units, 10), "POLICY", policy)
+	result := c.command(ctx, "RL.GRANT", name, strconv.FormatInt(units, 10), "POLICY", policy)
+	previous, endMS, err := readPair(result, "RL.GRANT")
 	if err != nil {
 		return 0, time.Time{}, err
 	}
-	numbers, err := reply.AsIntSlice()
-	if err != nil || len(numbers) != 2 {
-		return 0, time.Time{}, fmt.Errorf("%w: malformed RL.GRANT reply", ErrUnavailable)
-	}
-	return numbers[0], time.UnixMilli(numbers[1]), nil
+	return previous, time.UnixMilli(endMS), nil
 }

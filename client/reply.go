@@ -4,30 +4,49 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/redis/rueidis"
+
+	"github.com/rlserver/rlserver/limit"
 )
 
-// readBool converts the results of a command that replies with 1 or 0.
-func readBool(reply rueidis.RedisMessage, err error) (bool, error) {
-	if err != nil {
-		return false, err
+// readReply converts the reply of a command with read. It returns false for a null reply, and ErrUnavailable if any
+// part of the reply is malformed.
+func readReply[T any](
+	result rueidis.RedisResult, command string, read func(*replyReader, rueidis.RedisMessage) T,
+) (none T, found bool, _ error) {
+	reply, err := result.ToMessage()
+	switch {
+	case rueidis.IsRedisNil(err):
+		return none, false, nil
+	case err != nil:
+		return none, false, err
 	}
-	return reply.AsBool()
+	var r replyReader
+	value := read(&r, reply)
+	if err := errors.Join(r.errs...); err != nil {
+		return none, false, fmt.Errorf("%w: malformed %s reply: %w", ErrUnavailable, command, err)
+	}
+	return value, true, nil
+}
+
+// readPair reads a reply of two integers.
+func readPair(result rueidis.RedisResult, command string) (first, second int64, _ error) {
+	if err := result.NonRedisError(); err != nil {
+		return 0, 0, err
+	}
+	numbers, err := result.AsIntSlice()
+	if err != nil || len(numbers) != 2 {
+		return 0, 0, fmt.Errorf("%w: malformed %s reply", ErrUnavailable, command)
+	}
+	return numbers[0], numbers[1], nil
 }
 
 // replyReader reads the maps and arrays of a reply, and collects the errors.
 type replyReader struct{ errs []error }
 
 func (r *replyReader) note(err error) { r.errs = append(r.errs, err) }
-
-// err returns an ErrUnavailable if any part of the command's reply was malformed.
-func (r *replyReader) err(command string) error {
-	if err := errors.Join(r.errs...); err != nil {
-		return fmt.Errorf("%w: malformed %s reply: %w", ErrUnavailable, command, err)
-	}
-	return nil
-}
 
 func (r *replyReader) array(m rueidis.RedisMessage) []rueidis.RedisMessage {
 	items, err := m.ToArray()
@@ -54,8 +73,7 @@ func (f replyFields) text(name string) string {
 		return ""
 	}
 	if m.IsInt64() {
-		n, err := m.ToInt64()
-		f.reader.note(err)
+		n, _ := m.ToInt64()
 		return strconv.FormatInt(n, 10)
 	}
 	s, err := m.ToString()
@@ -71,6 +89,16 @@ func (f replyFields) integer(name string) int64 {
 	n, err := strconv.ParseInt(s, 10, 64)
 	f.reader.note(err)
 	return n
+}
+
+// duration returns a text such as "5m" or "7d".
+func (f replyFields) duration(name string) time.Duration {
+	text := f.text(name)
+	ns, ok := limit.ParseWindow([]byte(text))
+	if !ok && text != "" {
+		f.reader.note(fmt.Errorf("invalid duration %q", text))
+	}
+	return time.Duration(ns)
 }
 
 func (f replyFields) array(name string) []rueidis.RedisMessage {

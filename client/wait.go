@@ -37,7 +37,7 @@ func (c *Client) Wait(ctx context.Context, key string, limit Limit, options ...O
 	if err := limit.validate(); err != nil {
 		return Decision{}, err
 	}
-	return c.wait(ctx, &decisionKey{subject: key, limit: limit}, newCallOptions(options))
+	return c.wait(ctx, &decisionKey{subject: key, limit: limit}, callOptions{cost: 1}.with(options))
 }
 
 // WaitCheck is like Wait, but takes the limits from the server's policies that match request. It charges all of
@@ -185,4 +185,40 @@ func (c *Client) paused(ctx context.Context, q *decisionKey) bool {
 		return c.local.paused(q, c.now())
 	}
 	return !d.Allowed && d.Wait-time.Millisecond > d.Reset/time.Duration(max(d.Limit, 1))
+}
+
+// Pause lets no request for key start for duration, whatever its limit. The bucket of limit gains no units meanwhile,
+// and is empty after a long pause. limit must be a TokenBucket or LeakyBucket. duration is rounded up to
+// whole milliseconds. With 0 or less, as from "Retry-After: 0" or a date in the past, Pause does nothing.
+//
+// Pauses do not add up, and a shorter one never ends a longer one. So the caller may repeat Pause
+// after ErrUnavailable.
+//
+// This Client drops its prefetched units, and its Local fallback keeps the whole pause, even if no server
+// has confirmed it, or after a reset. The fallbacks of other Clients do not know the pause, and their Allow can
+// use prefetched units for another 250 ms.
+func (c *Client) Pause(ctx context.Context, key string, limit Limit, duration time.Duration) error {
+	if algorithm := cmp.Or(limit.Algorithm, TokenBucket); algorithm != TokenBucket && algorithm != LeakyBucket {
+		return fmt.Errorf("%w: Algorithm must be TokenBucket or LeakyBucket for a pause, got %q", ErrInvalid, algorithm)
+	}
+	if duration > maxWindow {
+		return fmt.Errorf("%w: duration must be at most 366 days, got %s", ErrInvalid, duration)
+	}
+	q := decisionKey{subject: key, limit: limit}
+	opts := callOptions{cost: 1}
+	if err := cmp.Or(limit.validate(), q.validate(opts)); err != nil {
+		return err
+	}
+	if duration <= 0 {
+		return nil
+	}
+	duration = roundUp(duration)
+	err := c.command(ctx, "RL.ALLOW", key, append(q.arguments(opts), "PAUSE", formatWindow(duration))...).NonRedisError()
+	if errors.Is(err, ErrInvalid) {
+		return err
+	}
+	c.local.pause(q, duration, c.now())
+	c.denials.remove(&q) // its wait is now too short
+	c.discardPrefetched(key)
+	return err
 }

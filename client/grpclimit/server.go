@@ -22,7 +22,6 @@ import (
 
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/client/internal/admission"
-	"github.com/rlserver/rlserver/client/internal/nested"
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/request/apikey"
@@ -125,7 +124,7 @@ func Metadata(name string) func(ctx context.Context) string {
 // A call holds its units of concurrency limits until the handler returns or panics. A disconnect
 // cancels the call's context, so it frees them as soon as the handler stops.
 func UnaryServer(limiter *client.Client, rule Rule) grpc.UnaryServerInterceptor {
-	shared := rule.admission(limiter)
+	shared := rule.prepare(limiter)
 	return func(ctx context.Context, request any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		return rule.serve(ctx, shared, info.FullMethod, request, handler)
 	}
@@ -133,7 +132,7 @@ func UnaryServer(limiter *client.Client, rule Rule) grpc.UnaryServerInterceptor 
 
 // StreamServer is like UnaryServer for streams. A stream counts as one call.
 func StreamServer(limiter *client.Client, rule Rule) grpc.StreamServerInterceptor {
-	shared := rule.admission(limiter)
+	shared := rule.prepare(limiter)
 	return func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 		_, err := rule.serve(stream.Context(), shared, info.FullMethod, nil, func(ctx context.Context, _ any) (any, error) {
 			return nil, handler(server, &contextStream{stream, ctx})
@@ -147,7 +146,11 @@ func StreamServer(limiter *client.Client, rule Rule) grpc.StreamServerIntercepto
 // value keeps the estimate.
 func SetCost(ctx context.Context, units int64) bool { return admission.SetCost(ctx, units) }
 
-func (rule *Rule) admission(limiter *client.Client) *admission.Rule {
+// prepare sets the default Key, and returns the settings that package admission needs.
+func (rule *Rule) prepare(limiter *client.Client) *admission.Rule {
+	if rule.Key == nil {
+		rule.Key = Address(*rule.proxies())
+	}
 	return &admission.Rule{
 		Limiter: limiter, Limit: rule.Limit, Options: append(slices.Clip(rule.Options), client.WithAlgorithm()),
 		CostAttr: rule.CostAttr, HandlerCost: rule.HandlerCost, ResponseCost: rule.ResponseCost != nil,
@@ -160,7 +163,7 @@ func (rule *Rule) serve(ctx context.Context, shared *admission.Rule, method stri
 	if needsPolicies && rule.Limit != (client.Limit{}) {
 		return nil, status.Error(codes.Internal, "invalid rate limit: Rule.Limit must be zero if APIKey or Address is set")
 	}
-	ctx, key := rule.key(ctx)
+	ctx, key := shared.Key(ctx, rule.Key(ctx))
 	var cost *int64
 	if rule.Cost != nil {
 		cost = new(rule.Cost(ctx, request))
@@ -211,19 +214,6 @@ func admit(ctx context.Context, decision *client.Decision, err error) error {
 		return status.FromContextError(ctx.Err()).Err()
 	}
 	return nil
-}
-
-// key returns the context for the handler and the bucket key to charge. If the rule has a Limit, the
-// context records the key, so that a later rule on the same call gets a separate bucket.
-func (rule *Rule) key(ctx context.Context) (context.Context, string) {
-	find := rule.Key
-	if find == nil {
-		find = Address(*rule.proxies())
-	}
-	if rule.Limit == (client.Limit{}) {
-		return ctx, httprate.Client(find(ctx))
-	}
-	return nested.Claim(ctx, rule, client.BoundedKey(find(ctx)), rule.Limit)
 }
 
 func (rule *Rule) request(ctx context.Context, key, method string) client.Request {

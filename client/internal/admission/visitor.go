@@ -1,6 +1,9 @@
 package admission
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -22,5 +25,31 @@ func AddVisitor(request *client.Request, addr netip.Addr, host string) {
 	if host != "" && !has(urlpath.HostAttr) {
 		name := httprate.Bounded(urlpath.HostName(host))
 		request.Attrs = append(request.Attrs, client.Attr{Name: urlpath.HostAttr, Value: name})
+	}
+}
+
+// claim is a context key. Its value is the rule that uses this bucket key.
+type claim string
+
+// Key returns the key to charge for a client, and the context for the rules further in.
+//
+// With a Limit but no Name, that context reserves the key, so that nested rules get separate buckets. If another rule
+// has reserved it, the key is prefixed with the limit, which is the same in every process. Changing the prefix's format
+// would change the keys, and so give every client a full bucket.
+func (r *Rule) Key(ctx context.Context, name string) (context.Context, string) {
+	limit := r.Limit
+	if limit == (client.Limit{}) {
+		return ctx, httprate.Client(name)
+	}
+	key := client.BoundedKey(name)
+	if r.Name != "" {
+		return ctx, client.BoundedKey(r.Name + ":" + key)
+	}
+	for {
+		if holder := ctx.Value(claim(key)); holder == nil || holder == r {
+			return context.WithValue(ctx, claim(key), r), key
+		}
+		key = client.BoundedKey(fmt.Sprintf("%d/%s/%d/%s:%s",
+			limit.Units, limit.Window, cmp.Or(limit.Burst, limit.Units), cmp.Or(limit.Algorithm, client.TokenBucket), key))
 	}
 }

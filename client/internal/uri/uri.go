@@ -51,26 +51,15 @@ func normalize(text string) (method string, _ urlpath.Target, _ error) {
 	return method, t, nil
 }
 
-// Of returns the URI to send for a result of Parse.
-func Of(endpoint string, asSent bool) string {
-	if asSent {
+// Of returns the URI to send for a result of Parse and a query, which may be empty.
+func Of(endpoint string, asSent bool, query string) string {
+	if !asSent {
+		endpoint = strings.ReplaceAll(endpoint, "#", "%23")
+	}
+	if query == "" {
 		return endpoint
 	}
-	return strings.ReplaceAll(endpoint, "#", "%23")
-}
-
-// WithQuery adds a query, which may be empty, to a URI that has none.
-func WithQuery(text, query string) string {
-	if query == "" {
-		return text
-	}
-	return text + "?" + query
-}
-
-// WithoutQuery returns what precedes the query of a URI.
-func WithoutQuery(text string) string {
-	text, _, _ = strings.Cut(text, "?")
-	return text
+	return endpoint + "?" + query
 }
 
 // Endpoints returns all endpoints that the server tries for a URI that Parse accepts, the normalized one first.

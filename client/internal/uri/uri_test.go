@@ -24,7 +24,7 @@ func TestOf(t *testing.T) {
 			return
 		}
 		_, want, _ := normalize(given)
-		sent := Of(endpoint, asSent)
+		sent := Of(endpoint, asSent, "")
 		if _, got, err := normalize(sent); !reflect.DeepEqual(got, want) || err != nil {
 			t.Fatalf("%q is read as %+v, %v; want %+v", sent, got, err, want)
 		}
