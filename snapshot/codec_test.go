@@ -27,11 +27,11 @@ func TestRoundTrip(t *testing.T) {
 	sameSlot(t, f.slots[0], want)
 	sameSlot(t, f.slots[1], empty)
 	r := f.reader
-	if h := r.Header(); h != (Header{Written: start, Node: "node-1", Number: 9}) {
+	if h := r.header; h != (Header{Written: start, Node: "node-1", Number: 9}) {
 		t.Errorf("header %+v", h)
 	}
-	if !r.sawCleanStop() || !r.Ended() || r.offset != int64(len(file)) {
-		t.Errorf("clean = %t, ended = %t, offset = %d", r.sawCleanStop(), r.Ended(), r.offset)
+	if !r.clean || !r.Ended() || r.offset != int64(len(file)) {
+		t.Errorf("clean = %t, ended = %t, offset = %d", r.clean, r.Ended(), r.offset)
 	}
 	if c := r.Counts(); c != (Counts{Sections: 5, Records: 10}) {
 		t.Errorf("counts %+v", c)

@@ -8,24 +8,23 @@ import (
 	"github.com/rlserver/rlserver/state"
 )
 
-// compaction is a snapshot that is being written to replace the older files. The journal with the
-// same number starts first, so it records all changes made during the compaction.
+// compaction is a snapshot that is being written to replace the older files. Its number is Disk.number.
+// The journal with the same number starts first, so it records all changes made during the compaction.
 type compaction struct {
-	out    *sectionFile
-	number uint64
-	next   int // next slot to write
+	out  *sectionFile
+	next int // next slot to write
 }
 
 func (d *Disk) newCompaction(now int64) (*compaction, error) {
-	out, err := d.create(fileName(d.number, snapshotSuffix)+tempSuffix, d.number, now)
+	out, err := d.create(fileName(d.number, snapshotSuffix)+tempSuffix, now)
 	if err != nil {
 		return nil, err
 	}
-	return &compaction{out: out, number: d.number}, nil
+	return &compaction{out: out}, nil
 }
 
 // stepCompaction writes the given number of slots to the new snapshot, and finishes the snapshot
-// after the last slot. An error postpones the compaction.
+// after the last slot. After an error, the journal continues, and the next attempt waits for retryAfter.
 func (d *Disk) stepCompaction(now int64, slots int) error {
 	err := d.compactSlots(now, slots)
 	if err == nil && d.compaction.next == state.Slots {
@@ -40,7 +39,12 @@ func (d *Disk) stepCompaction(now int64, slots int) error {
 		}
 	}
 	if err != nil {
-		d.postponeCompaction(err, now)
+		d.abortCompaction()
+		d.retryAt = now + retryAfter
+		d.count.failures.Add(1)
+		if d.c.Events.Unsaved != nil {
+			d.c.Events.Unsaved(err)
+		}
 	}
 	return err
 }
@@ -88,7 +92,7 @@ func (c *compaction) add(d *Disk, slots int, now int64) (err error) {
 
 // finish syncs the snapshot, renames it to its final name, and deletes the older files.
 func (c *compaction) finish(d *Disk) error {
-	w, name := c.out.w, fileName(c.number, snapshotSuffix)
+	w, name := c.out.w, fileName(d.number, snapshotSuffix)
 	err := w.End()
 	if err == nil {
 		err = c.out.flush(d, true)
@@ -99,15 +103,15 @@ func (c *compaction) finish(d *Disk) error {
 	if err := errors.Join(d.c.FS.Rename(c.out.name, name), d.c.FS.Sync()); err != nil {
 		return err
 	}
-	d.snapshotBytes, d.journalBytes = w.Size(), 0
+	d.snapshotBytes, d.journalBytes = w.size, 0
 	if d.journal != nil {
-		d.journalBytes = d.journal.w.Size()
+		d.journalBytes = d.journal.w.size
 	}
 	d.count.saves.Add(1)
 	if d.c.Events.Saved != nil {
-		d.c.Events.Saved(name, w.Size(), w.Counts().Records)
+		d.c.Events.Saved(name, w.size, w.counts.Records)
 	}
-	d.removeBefore(c.number)
+	d.removeOlder()
 	return nil
 }
 
@@ -124,15 +128,15 @@ func (d *Disk) abortCompaction() {
 	}
 }
 
-// removeBefore deletes the snapshots and journals with a lower number. Damaged files are renamed
+// removeOlder deletes the snapshots and journals before d.number. Damaged files are renamed
 // and kept instead. Errors are ignored, because the next compaction tries again.
-func (d *Disk) removeBefore(number uint64) {
+func (d *Disk) removeOlder() {
 	names, err := d.c.FS.List()
 	if err != nil {
 		return
 	}
 	for _, name := range names {
-		if n, ok := fileNumber(name); !ok || n >= number {
+		if n, suffix := parseFileName(name); n >= d.number || suffix != snapshotSuffix && suffix != journalSuffix {
 			continue
 		}
 		if !d.damaged[name] {
@@ -149,14 +153,6 @@ func (d *Disk) removeBefore(number uint64) {
 	d.pruneDamaged()
 }
 
-// fileNumber returns the number in the name of a snapshot or journal.
-func fileNumber(name string) (uint64, bool) {
-	if n, ok := parseFileName(name, snapshotSuffix); ok {
-		return n, true
-	}
-	return parseFileName(name, journalSuffix)
-}
-
 // pruneDamaged deletes all but the three newest damaged files (maxDamagedFiles).
 func (d *Disk) pruneDamaged() {
 	names, err := d.c.FS.List()
@@ -169,5 +165,36 @@ func (d *Disk) pruneDamaged() {
 	slices.Sort(names)
 	for _, name := range names[:max(len(names)-maxDamagedFiles, 0)] {
 		_ = d.c.FS.Remove(name)
+	}
+}
+
+// saveSlots is the number of slots per step of a requested snapshot. It is small because journal
+// writes, and the replies that wait for them, can proceed only between steps.
+const saveSlots = 16
+
+// BeginSave starts a snapshot, or continues the one in progress. If an error has stopped the
+// journal, BeginSave first tries to restart it. GoOn and Tick write the rest, and Stats.Saves or
+// Stats.Failures increases when the snapshot ends. Tick retries an abandoned snapshot later.
+func (d *Disk) BeginSave(now int64) error {
+	if d.index != nil {
+		return errStillLoading
+	}
+	if d.journal == nil {
+		if err := d.checkSpace(d.snapshotBytes); err != nil {
+			return err
+		}
+		d.retryAt = now
+		if !d.resume(now) {
+			return errNoJournal
+		}
+	}
+	return d.stepCompaction(now, saveSlots)
+}
+
+// GoOn writes the next 16 slots (saveSlots) of the snapshot in progress, if any. With a million
+// keys, one call takes about half a millisecond.
+func (d *Disk) GoOn(now int64) {
+	if d.compaction != nil {
+		_ = d.stepCompaction(now, saveSlots) // errors are reported through Events and Stats
 	}
 }

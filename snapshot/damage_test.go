@@ -22,17 +22,17 @@ func threeSlotFile(t *testing.T) (file []byte, slots []*Slot, ends []int64) {
 	}
 	var out bytes.Buffer
 	w, err := NewWriter(&out, Header{Written: start, Node: "n"})
-	ends = append(ends, w.Size())
+	ends = append(ends, w.size)
 	for _, s := range slots {
 		err = errors.Join(err, w.Slot(s))
-		ends = append(ends, w.Size())
+		ends = append(ends, w.size)
 	}
 	err = errors.Join(err, w.markCleanStop())
-	ends = append(ends, w.Size())
+	ends = append(ends, w.size)
 	if err = errors.Join(err, w.End()); err != nil {
 		t.Fatal(err)
 	}
-	return out.Bytes(), slots, append(ends, w.Size())
+	return out.Bytes(), slots, append(ends, w.size)
 }
 
 func TestCutAtEveryByte(t *testing.T) {
@@ -82,7 +82,7 @@ func TestEveryBitFlipIsDetected(t *testing.T) {
 		}
 		if inside := int64(i/8) - ends[1]; inside > 8 && int64(i/8) < ends[2] {
 			// A flipped bit inside the second slot's section must lose only that section.
-			if len(f.slots) != 2 || len(f.errs) != 1 || f.errs[0].Offset != ends[1] || f.errs[0].Kind != kindSlot || !f.reader.sawCleanStop() || !f.reader.Ended() {
+			if len(f.slots) != 2 || len(f.errs) != 1 || f.errs[0].Offset != ends[1] || f.errs[0].Kind != kindSlot || !f.reader.clean || !f.reader.Ended() {
 				t.Errorf("bit %d of byte %d: %d slots, %v, %v", i%8, i/8, len(f.slots), f.errs, f.err)
 			}
 		}

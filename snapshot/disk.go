@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -175,9 +176,7 @@ func (d *Disk) Stats() Stats {
 // Config.Events and does not make Open fail, but file system errors do. On a full disk, the Disk
 // starts with its journal stopped.
 func Open(c Config, now int64) (_ *Disk, found Found, err error) {
-	if c.Reserve == 0 {
-		c.Reserve = DefaultReserve
-	}
+	c.Reserve = cmp.Or(c.Reserve, DefaultReserve)
 	if !c.Store.Changes.Collects(state.ForDisk) {
 		return nil, found, errors.New("snapshot: the store does not collect changes for a disk")
 	}
@@ -384,17 +383,6 @@ func (d *Disk) resume(now int64) bool {
 		d.c.Events.Resumed()
 	}
 	return true
-}
-
-// postponeCompaction abandons a failed snapshot and delays the next attempt by ten seconds
-// (retryAfter). The journal continues.
-func (d *Disk) postponeCompaction(err error, now int64) {
-	d.abortCompaction()
-	d.retryAt = now + retryAfter
-	d.count.failures.Add(1)
-	if d.c.Events.Unsaved != nil {
-		d.c.Events.Unsaved(err)
-	}
 }
 
 // checkSpace returns ErrReserve if writing n more bytes would leave less than Config.Reserve free.

@@ -418,7 +418,7 @@ func TestFilesCutAtEveryByte(t *testing.T) {
 	now, all := start+second, content(s.store, start+second)
 	names, _ := s.fs.List()
 	for _, name := range names {
-		_, isJournal := parseFileName(name, journalSuffix)
+		isJournal := strings.HasSuffix(name, journalSuffix)
 		whole := s.fs.file(name).Bytes()
 		for n := range whole {
 			fs := newMemFS()

@@ -28,7 +28,7 @@ func TestGolden(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := read(bytes.NewReader(file), sameClock)
-	if !errors.Is(f.err, io.EOF) || len(f.errs) > 0 || len(f.slots) != 2 || !f.reader.sawCleanStop() || !f.reader.Ended() {
+	if !errors.Is(f.err, io.EOF) || len(f.errs) > 0 || len(f.slots) != 2 || !f.reader.clean || !f.reader.Ended() {
 		t.Fatalf("%d slots, %v, %v", len(f.slots), f.errs, f.err)
 	}
 	want.Records[5].Bucket.A = want.Written

@@ -75,8 +75,8 @@ func write(tb rapid.TB, clean bool, slots ...*Slot) []byte {
 	if err := errors.Join(err, w.End()); err != nil {
 		tb.Fatal(err)
 	}
-	if w.Size() != int64(file.Len()) {
-		tb.Fatalf("Size = %d, want %d", w.Size(), file.Len())
+	if w.size != int64(file.Len()) {
+		tb.Fatalf("Size = %d, want %d", w.size, file.Len())
 	}
 	return file.Bytes()
 }
@@ -127,7 +127,7 @@ func formatRecord(r *state.Record) string {
 	for at, units := range r.Bucket.Log.All() {
 		fmt.Fprintf(&b, " %d:%d", at, units)
 	}
-	if ids := idListsOf(r.Bucket.Reservations); ids.len() > 0 {
+	if ids := (idLists{r.Bucket.Reservations.InFlight(), r.Bucket.Reservations.Ended()}); ids.len() > 0 {
 		fmt.Fprint(&b, ids)
 	}
 	return b.String()

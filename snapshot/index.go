@@ -1,10 +1,12 @@
 package snapshot
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/rlserver/rlserver/state"
@@ -103,15 +105,14 @@ func (d *Disk) listFiles() (snapshots, journals []uint64, err error) {
 		return nil, nil, err
 	}
 	for _, name := range names {
-		if n, ok := parseFileName(name, snapshotSuffix); ok {
+		switch n, suffix := parseFileName(name); suffix {
+		case snapshotSuffix:
 			snapshots = append(snapshots, n)
 			d.number = max(d.number, n)
-		}
-		if n, ok := parseFileName(name, journalSuffix); ok {
+		case journalSuffix:
 			journals = append(journals, n)
 			d.number = max(d.number, n)
-		}
-		if _, ok := parseFileName(name, snapshotSuffix+tempSuffix); ok {
+		case snapshotSuffix + tempSuffix:
 			if err := d.c.FS.Remove(name); err != nil {
 				return nil, nil, err
 			}
@@ -134,7 +135,7 @@ func (d *Disk) indexFile(name string, found *Found, now int64) (size int64, err 
 	}
 	file := &indexedFile{name: name, input: input}
 	d.index.files = append(d.index.files, file)
-	_, isJournal := parseFileName(name, journalSuffix)
+	isJournal := strings.HasSuffix(name, journalSuffix)
 	rest := damagedFile{input: input, size: size, journal: isJournal, now: now}
 	offset, cause := d.indexIntact(input, &rest, found)
 	file.header = rest.header
@@ -147,7 +148,11 @@ func (d *Disk) indexFile(name string, found *Found, now int64) (size int64, err 
 	file.header = rest.header
 	for i, g := range gaps {
 		if isJournal && incompleteWrite(gaps[i:]) {
-			return g.offset, d.truncateJournal(name, g.offset)
+			d.count.torn.Add(1)
+			if d.c.Events.Torn != nil {
+				d.c.Events.Torn(name, g.offset)
+			}
+			return g.offset, d.c.FS.Truncate(name, g.offset)
 		}
 		d.markDamaged(name, fmt.Errorf("%w: %s", g.cause, g.lost()))
 		d.index.add(found, g.next.sections...)
@@ -168,16 +173,16 @@ func (d *Disk) indexIntact(input Input, rest *damagedFile, found *Found) (offset
 	if err != nil {
 		return 0, err
 	}
-	rest.header = r.Header()
+	rest.header = r.header
 	var last sectionInfo
 	for {
-		s, err := r.nextHead()
+		s, err := r.next(r.readHead)
 		if err == nil {
 			last, rest.last = infoOf(s, r.sectionStart, r.offset), &last
 			d.index.add(found, last)
 			continue
 		}
-		found.CleanStop = r.sawCleanStop()
+		found.CleanStop = r.clean
 		switch {
 		case !errors.Is(err, io.EOF):
 			return r.sectionStart, err
@@ -231,15 +236,6 @@ func (s *sectionIndex) add(found *Found, all ...sectionInfo) {
 	}
 }
 
-// truncateJournal removes an incomplete last write from a journal and reports the event.
-func (d *Disk) truncateJournal(name string, at int64) error {
-	d.count.torn.Add(1)
-	if d.c.Events.Torn != nil {
-		d.c.Events.Torn(name, at)
-	}
-	return d.c.FS.Truncate(name, at)
-}
-
 // markDamaged counts and reports damage in a file. The next compaction renames the file instead of
 // deleting it.
 func (d *Disk) markDamaged(name string, err error) {
@@ -250,4 +246,78 @@ func (d *Disk) markDamaged(name string, err error) {
 	if d.c.Events.Corrupt != nil {
 		d.c.Events.Corrupt(name, err)
 	}
+}
+
+// Load reads a slot's buckets from the files into the store. Call it once per slot, before the slot
+// serves requests. It is safe for concurrent use. Load returns false if buckets were lost because
+// of damage or lack of memory.
+func (d *Disk) Load(slot uint16, now int64) (complete bool) {
+	positions := d.index.slots[slot]
+	if len(positions) == 0 {
+		return !d.index.lost[slot]
+	}
+	l, ok := d.index.loaders.Get().(*loader)
+	if !ok {
+		l = newLoader()
+	}
+	defer d.index.loaders.Put(l)
+	l.clock, l.counts = Since(now), Counts{}
+	complete = !d.index.lost[slot]
+	for i, p := range positions {
+		file := d.index.files[p.file]
+		if i > 0 && !p.follows(positions[i-1]) {
+			// Drop a bucket whose next record is missing, because its sections are adjacent in one file.
+			l.dropPartial()
+		}
+		s, err := l.read(file.input, file.header, p)
+		if err != nil {
+			d.markDamaged(file.name, err)
+			complete = false
+			continue
+		}
+		complete = d.install(s, now) && complete
+	}
+	l.dropPartial()
+	// A large bucket spans several records. Even without a read error, it is lost if truncating a
+	// journal removed some of them.
+	return complete && l.counts.Lost == 0
+}
+
+// install adds a section's records to the store, and reports whether all fit in memory.
+func (d *Disk) install(s *Slot, now int64) bool {
+	if s.LossAt != 0 {
+		d.c.Store.Lose(s.Slot, s.LossAt)
+	}
+	rejected, _ := d.c.Store.Install(s.Slot, s.Records, now, state.ForDisk)
+	d.count.noRoom.Add(int64(rejected))
+	d.count.loaded.Add(int64(len(s.Records) - rejected))
+	return rejected == 0
+}
+
+// Loaded closes the files that Open indexed, and allows compaction to replace them. Call it after
+// all slots are loaded, and not concurrently with Tick.
+func (d *Disk) Loaded() {
+	d.index.close()
+	d.index = nil
+}
+
+// loader is a Reader that reads single sections at arbitrary file positions.
+type loader struct {
+	Reader
+
+	section io.SectionReader
+}
+
+func newLoader() *loader {
+	l := &loader{}
+	l.r = bufio.NewReaderSize(&l.section, fullSection)
+	return l
+}
+
+// read decodes the slot section at p. The result is valid until the next call.
+func (l *loader) read(file io.ReaderAt, header Header, p sectionPos) (*Slot, error) {
+	l.section = *io.NewSectionReader(file, p.offset, int64(p.size))
+	l.r.Reset(&l.section)
+	l.header, l.offset, l.err = header, p.offset, nil
+	return l.Next()
 }

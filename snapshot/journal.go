@@ -26,13 +26,15 @@ func fileName(number uint64, suffix string) string {
 	return fmt.Sprintf("%s%06d%s", namePrefix, number, suffix)
 }
 
-// parseFileName returns the number in a file name, or false if the name does not consist of
-// namePrefix, a number and suffix.
-func parseFileName(name, suffix string) (uint64, bool) {
+// parseFileName splits a name that fileName has made. For any other name, the suffix is empty.
+func parseFileName(name string) (number uint64, suffix string) {
 	rest, isOurs := strings.CutPrefix(name, namePrefix)
-	digits, isKind := strings.CutSuffix(rest, suffix)
-	n, err := strconv.ParseUint(digits, 10, 63)
-	return n, isOurs && isKind && err == nil
+	digits, _, _ := strings.Cut(rest, ".")
+	number, err := strconv.ParseUint(digits, 10, 63)
+	if !isOurs || err != nil {
+		return 0, ""
+	}
+	return number, rest[len(digits):]
 }
 
 // sectionFile is a snapshot or journal that is open for writing.
@@ -45,13 +47,13 @@ type sectionFile struct {
 	durable bool // for a journal: at least one batch of changes was written successfully
 }
 
-func (d *Disk) create(name string, number uint64, now int64) (*sectionFile, error) {
+func (d *Disk) create(name string, now int64) (*sectionFile, error) {
 	file, err := d.c.FS.Create(name)
 	if err != nil {
 		return nil, err
 	}
 	o := &sectionFile{name: name, file: file, buf: bufio.NewWriterSize(file, fullSection)}
-	o.w, err = NewWriter(o.buf, Header{Written: max(now, 0), Node: d.c.Node, Number: number})
+	o.w, err = NewWriter(o.buf, Header{Written: max(now, 0), Node: d.c.Node, Number: d.number})
 	if err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
@@ -59,15 +61,12 @@ func (d *Disk) create(name string, number uint64, now int64) (*sectionFile, erro
 }
 
 // writeSlot writes records of one slot, together with its slot version and sequence.
-func (o *sectionFile) writeSlot(d *Disk, writeSlot uint16, lossAt int64, records []state.Record, now int64) error {
-	records = slices.DeleteFunc(records, tooLong) // the Writer would reject the whole slot
-	m := d.meta(writeSlot)
-	return o.w.Slot(&Slot{
-		Slot: writeSlot, Version: m.Version, Sequence: m.Sequence, Written: now, LossAt: lossAt, Records: records,
-	})
+func (o *sectionFile) writeSlot(d *Disk, slot uint16, lossAt int64, records []state.Record, now int64) error {
+	// For a key that is too long, the Writer would reject the whole slot.
+	records = slices.DeleteFunc(records, func(r state.Record) bool { return len(r.Key) > maxKey })
+	m := d.meta(slot)
+	return o.w.Slot(&Slot{Slot: slot, Version: m.Version, Sequence: m.Sequence, Written: now, LossAt: lossAt, Records: records})
 }
-
-func tooLong(r state.Record) bool { return len(r.Key) > maxKey }
 
 func (d *Disk) meta(slot uint16) (m SlotState) {
 	if d.c.Meta != nil {
@@ -89,8 +88,7 @@ func (o *sectionFile) flush(d *Disk, sync bool) error {
 // name, so that the next Open can distinguish a crash from a clean shutdown.
 func (d *Disk) startJournal(now int64) error {
 	d.number++
-	name := fileName(d.number, journalSuffix)
-	next, err := d.create(name, d.number, now)
+	next, err := d.create(fileName(d.number, journalSuffix), now)
 	if err != nil {
 		return err
 	}
@@ -115,7 +113,7 @@ func (d *Disk) writeChanges(now int64) error {
 	}
 	d.lastWrite = now
 	o := d.journal
-	before, size := o.w.Counts().Records, o.w.Size()
+	before, size := o.w.counts.Records, o.w.size
 	var slots []uint16
 	d.c.Store.Changes.ChangedSlots(state.ForDisk, func(slot uint16) { slots = append(slots, slot) })
 	var err error
@@ -130,12 +128,12 @@ func (d *Disk) writeChanges(now int64) error {
 			break
 		}
 	}
-	if err == nil && o.w.Size() > size {
+	if err == nil && o.w.size > size {
 		err = o.flush(d, d.c.Sync != SyncOff)
 		o.durable = o.durable || err == nil
 	}
-	d.count.journalRecords.Add(o.w.Counts().Records - before)
-	d.count.journalBytes.Add(o.w.Size() - size)
-	d.journalBytes += o.w.Size() - size
+	d.count.journalRecords.Add(o.w.counts.Records - before)
+	d.count.journalBytes.Add(o.w.size - size)
+	d.journalBytes += o.w.size - size
 	return err
 }

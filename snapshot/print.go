@@ -69,7 +69,7 @@ func (p printer) all(file *damagedFile) error {
 	if err != nil {
 		return p.damaged(file, &Reader{}, err)
 	}
-	h := r.Header()
+	h := r.header
 	p.printf("format %d, node %q, number %d, begun %s\n", formatVersion, h.Node, h.Number, formatTime(h.Written))
 	file.header = h
 	for {
@@ -194,7 +194,7 @@ func formatWindow(spec limit.Spec) string {
 }
 
 func (p printer) end(r *Reader) {
-	if r.sawCleanStop() {
+	if r.clean {
 		p.printf("clean stop\n")
 	}
 	end := "end"

@@ -88,12 +88,6 @@ func NewReader(r io.Reader, clock Clock) (*Reader, error) {
 	return rd, nil
 }
 
-// Header returns the header of the file or stream.
-func (r *Reader) Header() Header { return r.header }
-
-// sawCleanStop reports whether the clean-shutdown mark has been read.
-func (r *Reader) sawCleanStop() bool { return r.clean }
-
 // Ended reports whether the end section has been read, which proves that the input is not
 // truncated.
 func (r *Reader) Ended() bool { return r.ended }
@@ -108,9 +102,6 @@ func (r *Reader) Counts() Counts { return r.counts }
 // Any other error is a *sectionError. If it wraps errCorrupt, the next call continues after the
 // corrupt section. All other errors are permanent.
 func (r *Reader) Next() (*Slot, error) { return r.next(r.readSlot) }
-
-// nextHead is like Next, but decodes only the slot number, version, sequence and write time.
-func (r *Reader) nextHead() (*Slot, error) { return r.next(r.readHead) }
 
 func (r *Reader) next(read func(*decoder) error) (*Slot, error) {
 	for r.err == nil && !r.ended {
@@ -195,15 +186,15 @@ func (r *Reader) readSection() (kind byte, err error) {
 }
 
 // readLength returns a section's payload length and the number of bytes that encode it.
-func (r *Reader) readLength() (readLength uint64, size int, err error) {
+func (r *Reader) readLength() (length uint64, size int, err error) {
 	for size < binary.MaxVarintLen64 {
 		b, err := r.r.ReadByte()
 		if err != nil {
 			return 0, 0, unexpectedEOF(err)
 		}
-		readLength |= uint64(b&0x7f) << (7 * size)
+		length |= uint64(b&0x7f) << (7 * size)
 		if size++; b < 0x80 {
-			return readLength, size, nil
+			return length, size, nil
 		}
 	}
 	return 0, size, fmt.Errorf("invalid section length: %w", errBadLength)

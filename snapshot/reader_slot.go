@@ -106,29 +106,13 @@ func (r *Reader) readRecord(d *decoder, now int64) {
 		r.readPart(d, &record, flags, now)
 	case flags&(flagMore|flagContinued) != 0:
 		d.Fail(errors.New("only a sliding log or request IDs can span several records"))
-	case isTerms(&record), isReceipts(&record), isPause(&record):
+	case isAppendix(&record):
 		r.counts.Records--
 		d.bucket(record.Spec, flags, now)
-		r.readAppendix(d, &record, now)
+		r.readAppendix(d, record.Key, now)
 	default:
 		record.Bucket = d.bucket(record.Spec, flags, now)
 		r.add(d, &record)
-	}
-}
-
-// readAppendix adds what the key of an appendix says to the section's last record. There is none if the first part of that
-// record was lost.
-func (r *Reader) readAppendix(d *decoder, appendix *state.Record, now int64) {
-	if len(r.slot.Records) == 0 {
-		return
-	}
-	switch last := &r.slot.Records[len(r.slot.Records)-1]; {
-	case isTerms(appendix):
-		r.readTerms(d, last, appendix.Key, now)
-	case isReceipts(appendix):
-		readReceipts(d, last, appendix.Key)
-	default:
-		readPause(d, last, appendix.Key, now)
 	}
 }
 

@@ -15,19 +15,11 @@ import (
 // of a sliding log.
 const partIDs = 1 << 10
 
-var (
-	errTooManyIDs = errors.New("a bucket has too many IDs")
-	errRepeatedID = errors.New("an ID has too many entries")
-	errLeaseOrder = errors.New("leases are not sorted by time")
-)
-
 // idLists holds the request IDs of a bucket, or some of them.
 type idLists struct {
 	inFlight []limit.IDEntry[limit.Charge]
 	ended    []limit.IDEntry[limit.Reply]
 }
-
-func idListsOf(r *limit.Reservations) idLists { return idLists{r.InFlight(), r.Ended()} }
 
 func (l *idLists) len() int { return len(l.inFlight) + len(l.ended) }
 
@@ -72,7 +64,7 @@ func (d *decoder) ids(l *idLists, now int64) {
 		})
 	}
 	if l.len() > maxIDEntries {
-		d.Fail(errTooManyIDs)
+		d.Fail(errors.New("a bucket has too many IDs"))
 	}
 }
 
@@ -83,9 +75,9 @@ func (d *decoder) reservations(spec limit.Spec, l idLists, now int64) *limit.Res
 	switch {
 	case d.Err() != nil || l.len() == 0:
 	case spec.Algorithm == limit.Concurrency && !slices.IsSortedFunc(l.inFlight, byTime):
-		d.Fail(errLeaseOrder)
+		d.Fail(errors.New("leases are not sorted by time"))
 	case repeatsID(l.inFlight) || repeatsID(l.ended):
-		d.Fail(errRepeatedID)
+		d.Fail(errors.New("an ID has too many entries"))
 	default:
 		return limit.RestoreReservations(fit(l.inFlight), fit(l.ended), now)
 	}

@@ -156,7 +156,7 @@ func (w *Writer) record(s *Slot, r *state.Record) {
 // parts encodes a bucket with a sliding log or request IDs into the current section. It splits a
 // large bucket into several records, each in a different section.
 func (w *Writer) parts(s *Slot, r *state.Record, flags byte) {
-	log, ids := w.log[:0], idListsOf(r.Bucket.Reservations)
+	log, ids := w.log[:0], idLists{r.Bucket.Reservations.InFlight(), r.Bucket.Reservations.Ended()}
 	if r.Bucket.Log != nil {
 		log = appendLiveEntries(log, r.Spec, r.Bucket.Log, s.Written)
 	}
@@ -281,12 +281,6 @@ func (w *Writer) End() error {
 	w.section(kindEnd, binary.AppendUvarint(payload, uint64(w.counts.Records)))
 	return w.err
 }
-
-// Counts returns the numbers of sections and records written so far.
-func (w *Writer) Counts() Counts { return w.counts }
-
-// Size returns the number of bytes written so far.
-func (w *Writer) Size() int64 { return w.size }
 
 // section writes one section with the concatenated parts as its payload.
 func (w *Writer) section(kind byte, parts ...[]byte) {

@@ -59,21 +59,6 @@ type Part struct {
 
 func (p *Part) add(item []byte) { p.items = wire.AppendBytes(p.items, item) }
 
-// each passes the items to use, until that fails.
-func (p *Part) each(use func(item []byte) error) error {
-	var slice yield.Slice
-	for r := wire.NewReader(p.items); r.Len() > 0; slice.Check() {
-		item := r.Bytes()
-		if r.Err() != nil {
-			return r.Err()
-		}
-		if err := use(item); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // Writer writes a backup. It holds one part in memory. After an error, it writes nothing more, and its
 // methods return that error.
 type Writer struct {

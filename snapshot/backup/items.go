@@ -9,6 +9,8 @@ import (
 	"io"
 	"slices"
 
+	"github.com/rlserver/rlserver/internal/base/wire"
+	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/policy/envoyconfig"
@@ -93,8 +95,16 @@ func (p *Part) Decode() (*Contents, error) {
 	if !known {
 		return nil, fmt.Errorf("the backup has a part of the unknown kind %d", p.Kind)
 	}
-	if err := p.each(add); err != nil {
-		return nil, fmt.Errorf("the backup has an item that this release cannot read: %w", err)
+	var slice yield.Slice
+	for r := wire.NewReader(p.items); r.Len() > 0; slice.Check() {
+		item := r.Bytes()
+		err := r.Err()
+		if err == nil {
+			err = add(item)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("the backup has an item that this release cannot read: %w", err)
+		}
 	}
 	return c, nil
 }
