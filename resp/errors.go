@@ -45,9 +45,8 @@ const (
 	errCommandUnauth  ProtocolError = "unauthenticated command length"
 	errInlineUnauth   ProtocolError = "unauthenticated inline length"
 
-	errInternal     = "ERR internal error"
-	errMultiTooMany = "ERR a transaction holds at most " // Queue appends Limits.MaxMulti
-	errMultiTooLong = "ERR a transaction holds at most " // Queue appends Limits.MaxQuery
+	errInternal  = "ERR internal error"
+	errMultiFull = "ERR a transaction holds at most " // Queue appends the limit
 )
 
 // errExpectedBulk returns the error for an argument that starts with got instead of '$'.

@@ -1,6 +1,9 @@
 package resp
 
-import "encoding/hex"
+import (
+	"encoding/hex"
+	"strings"
+)
 
 // splitInline splits an inline command at white space, like Redis' sdssplitargs. Double quotes
 // support the escapes \n \r \t \b \a and \xHH, and a backslash makes any other character literal.
@@ -36,43 +39,27 @@ func inlineWord(line []byte, i int) (word []byte, next int, ok bool) {
 		switch line[j] {
 		case ' ', '\t', '\r', '\n':
 			return line[i:j], j, true
-		case '"':
-			return doubleQuoted(line, j+1, append([]byte{}, line[i:j]...))
-		case '\'':
-			return singleQuoted(line, j+1, append([]byte{}, line[i:j]...))
+		case '"', '\'':
+			return quotedWord(line, j, append([]byte{}, line[i:j]...))
 		}
 	}
 	return line[i:], len(line), true
 }
 
-func doubleQuoted(line []byte, i int, word []byte) ([]byte, int, bool) {
-	for i < len(line) {
-		c := line[i]
+// quotedWord is inlineWord for the rest of a word from the opening quote at line[i].
+func quotedWord(line []byte, i int, word []byte) ([]byte, int, bool) {
+	quote := line[i]
+	for i++; i < len(line); {
+		escapes := line[i] == '\\' && i+1 < len(line) && (quote == '"' || line[i+1] == quote)
 		switch {
-		case c == '\\' && i+3 < len(line) && line[i+1] == 'x' && isHex(line[i+2]) && isHex(line[i+3]):
+		case escapes && i+3 < len(line) && line[i+1] == 'x' && isHex(line[i+2]) && isHex(line[i+3]):
 			word, _ = hex.AppendDecode(word, line[i+2:i+4]) // both digits are valid
 			i += 4
-		case c == '\\' && i+1 < len(line):
+		case escapes:
 			word = append(word, unescape(line[i+1]))
 			i += 2
-		case c == '"':
-			return word, i + 1, validClosingQuote(line, i)
-		default:
-			word = append(word, c)
-			i++
-		}
-	}
-	return nil, i, false
-}
-
-func singleQuoted(line []byte, i int, word []byte) ([]byte, int, bool) {
-	for i < len(line) {
-		switch {
-		case line[i] == '\\' && i+1 < len(line) && line[i+1] == '\'':
-			word = append(word, '\'')
-			i += 2
-		case line[i] == '\'':
-			return word, i + 1, validClosingQuote(line, i)
+		case line[i] == quote:
+			return word, i + 1, i+1 == len(line) || isSpace(line[i+1])
 		default:
 			word = append(word, line[i])
 			i++
@@ -81,21 +68,9 @@ func singleQuoted(line []byte, i int, word []byte) ([]byte, int, bool) {
 	return nil, i, false
 }
 
-// validClosingQuote reports whether white space or the end of the line follows the quote at i.
-func validClosingQuote(line []byte, i int) bool { return i+1 == len(line) || isSpace(line[i+1]) }
-
 func unescape(c byte) byte {
-	switch c {
-	case 'n':
-		return '\n'
-	case 'r':
-		return '\r'
-	case 't':
-		return '\t'
-	case 'b':
-		return '\b'
-	case 'a':
-		return '\a'
+	if i := strings.IndexByte("nrtba", c); i >= 0 {
+		return "\n\r\t\b\a"[i]
 	}
 	return c
 }

@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"bytes"
 	"runtime/debug"
 
 	"github.com/tidwall/redcon"
@@ -200,20 +201,6 @@ func (s *Session) handlePanic(value any) {
 
 // looksLikeHTTP reports whether a command name is "POST" or "Host:", ignoring case.
 func looksLikeHTTP(name []byte) bool {
-	return equalFold(name, "post") || equalFold(name, "host:")
-}
-
-func equalFold(b []byte, lower string) bool {
-	if len(b) != len(lower) {
-		return false
-	}
-	for i, c := range b {
-		if c >= 'A' && c <= 'Z' {
-			c += 'a' - 'A'
-		}
-		if c != lower[i] {
-			return false
-		}
-	}
-	return true
+	return len(name) == 4 && bytes.EqualFold(name, []byte("post")) ||
+		len(name) == 5 && bytes.EqualFold(name, []byte("host:"))
 }

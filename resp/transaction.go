@@ -40,7 +40,7 @@ func (s *Session) Queue(w *Writer, args [][]byte) {
 	tx := &s.tx
 	if len(tx.ends)-tx.first >= s.lim.MaxMulti {
 		s.MarkDirty()
-		w.Error(errMultiTooMany + strconv.Itoa(s.lim.MaxMulti) + " commands")
+		w.Error(errMultiFull + strconv.Itoa(s.lim.MaxMulti) + " commands")
 		return
 	}
 	before := len(tx.frames)
@@ -48,7 +48,7 @@ func (s *Session) Queue(w *Writer, args [][]byte) {
 	if len(tx.frames)-tx.start(tx.first) > s.lim.MaxQuery {
 		tx.frames = tx.frames[:before]
 		s.MarkDirty()
-		w.Error(errMultiTooLong + strconv.Itoa(s.lim.MaxQuery) + " bytes")
+		w.Error(errMultiFull + strconv.Itoa(s.lim.MaxQuery) + " bytes")
 		return
 	}
 	tx.ends = append(tx.ends, len(tx.frames))

@@ -37,6 +37,31 @@ func (w *Writer) Bulk(b []byte) { w.buf = redcon.AppendBulk(w.buf, b) }
 // BulkString writes a binary-safe string.
 func (w *Writer) BulkString(s string) { w.buf = redcon.AppendBulkString(w.buf, s) }
 
+// BulkOrNull writes a binary-safe string, or null if s is empty.
+func (w *Writer) BulkOrNull(s string) {
+	if s == "" {
+		w.Null()
+		return
+	}
+	w.BulkString(s)
+}
+
+// Strings writes an array of binary-safe strings.
+func (w *Writer) Strings(all ...string) {
+	w.Array(len(all))
+	for _, s := range all {
+		w.BulkString(s)
+	}
+}
+
+// Flags writes a set of status lines.
+func (w *Writer) Flags(flags []string) {
+	w.Set(len(flags))
+	for _, flag := range flags {
+		w.Simple(flag)
+	}
+}
+
 // Simple writes a status line; line breaks become spaces.
 func (w *Writer) Simple(s string) { w.buf = redcon.AppendString(w.buf, s) }
 
@@ -45,21 +70,16 @@ func (w *Writer) Simple(s string) { w.buf = redcon.AppendString(w.buf, s) }
 func (w *Writer) Error(s string) { w.buf = redcon.AppendError(w.buf, s) }
 
 // Null writes a null reply, which is a null bulk string in RESP2.
-func (w *Writer) Null() {
-	if w.proto == 3 {
-		w.buf = append(w.buf, "_\r\n"...)
-		return
-	}
-	w.buf = redcon.AppendNull(w.buf)
-}
+func (w *Writer) Null() { w.null("$-1\r\n") }
 
 // NullArray writes a null reply, which is a null array in RESP2.
-func (w *Writer) NullArray() {
+func (w *Writer) NullArray() { w.null("*-1\r\n") }
+
+func (w *Writer) null(line string) {
 	if w.proto == 3 {
-		w.buf = append(w.buf, "_\r\n"...)
-		return
+		line = "_\r\n"
 	}
-	w.buf = append(w.buf, "*-1\r\n"...)
+	w.buf = append(w.buf, line...)
 }
 
 // Double writes a floating-point number. RESP2 encodes it as a bulk string.
