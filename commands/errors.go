@@ -29,8 +29,7 @@ func errorf(format string, a ...any) error {
 // replyText returns the text of the RESP error reply for err. Unless err has its own error code, the
 // code is TRYAGAIN if nothing was executed, LOADING during startup, and otherwise ERR.
 func replyText(err error) string {
-	var reply replyError
-	if errors.As(err, &reply) {
+	if reply, ok := errors.AsType[replyError](err); ok {
 		return string(reply)
 	}
 	switch {

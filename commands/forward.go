@@ -18,7 +18,7 @@ func (c *Call) ask(reply func() error, ops ...owner.Operation) error {
 	case !queued:
 		return reply()
 	}
-	c.replyAfter(c.pipeline.Send, reply)
+	c.S.Defer(&deferredReply{c, c.entry, c.pipeline.Send, reply})
 	return nil
 }
 
@@ -32,11 +32,20 @@ func (c *Call) askOne(op owner.Operation, write func() error) error {
 	}, op)
 }
 
-// replyAfter postpones the running command's reply. The session calls start, and after that has called wake, reply.
-func (c *Call) replyAfter(start func(wake func()), reply func() error) {
-	c.S.Defer(&deferredReply{c, c.entry, start, reply})
+// replyTo returns the running command's reply to work that begin starts, and that calls done once.
+func replyTo[T any](c *Call, begin func(done func(T, error)), reply func(T, error) error) *deferredReply {
+	var result T
+	var failure error
+	start := func(wake func()) {
+		begin(func(r T, err error) {
+			result, failure = r, err
+			wake()
+		})
+	}
+	return &deferredReply{c, c.entry, start, func() error { return reply(result, failure) }}
 }
 
+// deferredReply is a postponed reply. The session calls start, and after that has called wake, reply.
 type deferredReply struct {
 	c     *Call
 	entry *entry

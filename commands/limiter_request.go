@@ -144,9 +144,6 @@ func (r *reader) policyRequest(request *policy.Request) (name []byte) {
 // options such as TIER, the key is a client. They then act on the bucket that the policy would charge
 // for this request.
 
-// policyArgs declares the POLICY option and the options that may accompany it.
-func policyArgs() []Arg { return policyForm.declare() }
-
 // namedBucket parses the POLICY options in the rest of r, if any, and returns the bucket that the
 // command acts on.
 func (c *Call) namedBucket(r *reader, key []byte) (owner.Bucket, error) {

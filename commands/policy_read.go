@@ -68,12 +68,12 @@ func (c *Call) writePolicy(p *policy.Policy) {
 		case s.word.Values == 2:
 			w.Array(len(s.values))
 			for _, values := range s.values {
-				c.writeLines(values)
+				c.W.Strings(values...)
 			}
 		case s.word.Values == 0:
 			w.Int(1)
 		case len(s.values) > 1:
-			c.writeLines(slices.Concat(s.values...))
+			c.W.Strings(slices.Concat(s.values...)...)
 		default:
 			w.BulkString(s.values[0][0])
 		}

@@ -57,7 +57,7 @@ func (c *Call) writeRecord(records *policy.Records, r *policy.Record) {
 	if len(r.Attrs) > 0 {
 		c.field("attr").Array(len(r.Attrs))
 		for _, name := range slices.Sorted(maps.Keys(r.Attrs)) {
-			c.writeLines([]string{name, r.Attrs[name]})
+			c.W.Strings(name, r.Attrs[name])
 		}
 	}
 	if len(r.Keys) > 0 {

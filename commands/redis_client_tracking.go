@@ -56,23 +56,14 @@ func (t tracking) validate(before tracking) error {
 }
 
 func runClientTrackingInfo(c *Call) error {
-	w, t := c.W, c.tracking
-	flags := []string{"off"}
-	if t.on {
-		flags[0] = "on"
-	}
-	for _, f := range []struct {
-		set  bool
-		name string
-	}{{t.bcast, "bcast"}, {t.optin, "optin"}, {t.optout, "optout"}, {t.noloop, "noloop"}} {
-		if f.set {
-			flags = append(flags, f.name)
-		}
-	}
-	w.Map(3)
+	t := c.tracking
+	flags := namesOfSet([]namedFlag{
+		{"on", t.on}, {"off", !t.on}, {"bcast", t.bcast}, {"optin", t.optin}, {"optout", t.optout}, {"noloop", t.noloop},
+	})
+	c.W.Map(3)
 	c.field("flags").Set(len(flags))
 	for _, f := range flags {
-		w.BulkString(f)
+		c.W.BulkString(f)
 	}
 	c.field("redirect").Int(t.redirect())
 	var prefixes []string
@@ -80,8 +71,7 @@ func runClientTrackingInfo(c *Call) error {
 	if t.bcast {
 		prefixes = []string{""}
 	}
-	w.BulkString("prefixes")
-	c.writeLines(prefixes)
+	c.field("prefixes").Strings(prefixes...)
 	return nil
 }
 

@@ -28,30 +28,6 @@ func (c *Call) field(name string) *resp.Writer {
 	return c.W
 }
 
-// textOrNull writes text as a bulk string, or null if text is empty.
-func (c *Call) textOrNull(text string) {
-	if text == "" {
-		c.W.Null()
-		return
-	}
-	c.W.BulkString(text)
-}
-
-func (c *Call) writeLines(lines []string) {
-	c.W.Array(len(lines))
-	for _, line := range lines {
-		c.W.BulkString(line)
-	}
-}
-
-// writeFlags writes a set of simple strings.
-func (c *Call) writeFlags(flags []string) {
-	c.W.Set(len(flags))
-	for _, f := range flags {
-		c.W.Simple(f)
-	}
-}
-
 // writeFields writes pairs of a map whose header is written already.
 func (c *Call) writeFields(fields []Field) {
 	for _, f := range fields {
@@ -68,4 +44,20 @@ func (c *Call) finishPage(begin, n int, next string) {
 	c.W.BulkString(next)
 	c.W.Array(n)
 	c.W.Raw(elements)
+}
+
+// namedFlag is a word that a list of flags has if set is true.
+type namedFlag struct {
+	name string
+	set  bool
+}
+
+// namesOfSet returns the names of the flags that are set, in order.
+func namesOfSet(all []namedFlag) (names []string) {
+	for _, f := range all {
+		if f.set {
+			names = append(names, f.name)
+		}
+	}
+	return names
 }

@@ -35,30 +35,25 @@ func Table() []Command {
 	}, nodeChangeCommands(), []Command{
 		authCommand(),
 		clientCommand(),
-		discardCommand(),
 		echoCommand(),
-		execCommand(),
 		helloCommand(),
-		multiCommand(),
 		pingCommand(),
 		quitCommand(),
 		resetCommand(),
 		selectCommand(),
-		unwatchCommand(),
-		watchCommand(),
 
 		dbsizeCommand(),
 		delCommand(),
 		existsCommand(),
-		expiretimeCommand(),
+		expiretimeCommand("expiretime", "second", second),
 		flushCommand(),
 		getCommand(),
 		memoryCommand(),
 		objectCommand(),
-		pexpiretimeCommand(),
-		pttlCommand(),
+		expiretimeCommand("pexpiretime", "millisecond", millisecond),
+		ttlCommand("pttl", "millisecond", millisecond),
 		scanCommand(),
-		ttlCommand(),
+		ttlCommand("ttl", "second", second),
 		typeCommand(),
 
 		aclCommand(),
@@ -78,5 +73,5 @@ func Table() []Command {
 		slowlogCommand(),
 		timeCommand(),
 		waitCommand(),
-	}, pubsubCommands())
+	}, transactionCommands(), pubsubCommands())
 }

@@ -38,7 +38,7 @@ func newServerAdapter(n *Node) *serverAdapter {
 }
 
 // Describe implements commands.Server. It returns the server's identity and statistics for INFO.
-// The PID and the heap, RSS, CPU and goroutine figures are those of the whole process.
+// The PID and the heap, RSS and CPU figures are those of the whole process.
 func (s *serverAdapter) Describe() commands.ServerInfo {
 	sockets, buckets := s.node.sockets.Stats(), s.node.buckets.Stats()
 	user, system := system.CPUSeconds()
@@ -57,9 +57,8 @@ func (s *serverAdapter) Describe() commands.ServerInfo {
 		MemoryHeap: runtimeBytes("/memory/classes/heap/objects:bytes"), MemoryRSS: rssBytes(),
 		MemoryBuckets: buckets.MemoryBytes, MemoryLimit: buckets.MaxMemory,
 		CPUUser: user, CPUSystem: system,
-		Goroutines: int64(runtime.NumGoroutine()),
-		Specs:      buckets.Specs,
-		Evicted:    buckets.EvictedFull + buckets.EvictedNotFull + buckets.EvictedCopies, EvictedUsed: buckets.EvictedNotFull,
+		Specs:   buckets.Specs,
+		Evicted: buckets.EvictedFull + buckets.EvictedNotFull + buckets.EvictedCopies, EvictedUsed: buckets.EvictedNotFull,
 		Swept:       buckets.Swept,
 		Conversions: buckets.Conversions,
 	}
