@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"io"
 	"net/http"
 
 	"github.com/rlserver/rlserver/ops"
@@ -17,8 +16,7 @@ func (s *Server) exportDomains(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		set = s.ops.Domains.View()
 	}
-	w.Header().Set("Content-Type", envoyconfig.MediaType)
-	_, _ = io.WriteString(w, set.Text()) // fails only if the client has disconnected
+	writeBody(w, http.StatusOK, envoyconfig.MediaType, []byte(set.Text()))
 	return nil
 }
 

@@ -20,17 +20,19 @@ const (
 // findings collects what is wrong with a cluster. No other code judges its health.
 type findings []adminapi.Finding
 
-// add adds a finding that needs attention, because limits do not hold or data is at risk.
+// report adds a finding. It needs attention if limits do not hold or data is at risk, and is otherwise a note.
 // The problem of a node continues a sentence that begins with its name.
-func (f *findings) add(topic, node, problem, action string) {
+func (f *findings) report(needsAttention bool, topic, node, problem, action string) {
 	problem = strings.TrimPrefix(node+" "+problem, " ") + "."
-	*f = append(*f, adminapi.Finding{Topic: topic, Node: node, Problem: problem, Action: action})
+	*f = append(*f, adminapi.Finding{Topic: topic, Node: node, Problem: problem, Action: action, Note: !needsAttention})
 }
 
-// note is add for a finding that needs no attention.
+// add adds a finding that needs attention, and note one that needs none.
+func (f *findings) add(topic, node, problem, action string) {
+	f.report(true, topic, node, problem, action)
+}
 func (f *findings) note(topic, node, problem, action string) {
-	f.add(topic, node, problem, action)
-	(*f)[len(*f)-1].Note = true
+	f.report(false, topic, node, problem, action)
 }
 
 func isRed(f adminapi.Finding) bool { return !f.Note }
@@ -89,11 +91,7 @@ func (f *findings) judgeFallbacks(rates adminapi.Rates) {
 	fraction := rates.Fallbacks / max(rates.Allowed+rates.Denied, rates.Fallbacks)
 	problem := display.Percent(fraction) + " % of the decisions of the last 10 seconds were fallbacks"
 	const action = "If this lasts, look for overload or a bad network. The logs of the nodes with fallbacks name the cause."
-	if rates.Fallbacks >= manyFallbacks && fraction >= fallbackFraction {
-		f.add(adminapi.TopicFallbacks, "", problem, action)
-	} else {
-		f.note(adminapi.TopicFallbacks, "", problem, action)
-	}
+	f.report(rates.Fallbacks >= manyFallbacks && fraction >= fallbackFraction, adminapi.TopicFallbacks, "", problem, action)
 }
 
 // judgeVoters reports a cluster without a leader, and one with too few voters although none is down.

@@ -71,12 +71,9 @@ func (f *findings) judgeReadiness(name, why string, status *adminapi.Status) {
 	if why == "" {
 		return
 	}
-	add := f.note
 	ownsSlots := slices.ContainsFunc(status.Nodes, func(n adminapi.Node) bool { return n.Name == name && n.Slots > 0 })
-	if ownsSlots || name == status.Node {
-		add = f.add
-	}
-	add(adminapi.TopicMembers, name, "is not ready: "+display.Readable(why), "If this lasts, read its log.")
+	f.report(ownsSlots || name == status.Node, adminapi.TopicMembers, name,
+		"is not ready: "+display.Readable(why), "If this lasts, read its log.")
 }
 
 // judgeAbandoned reports callers that left before the answer. That is a note if their visitors may have left.
@@ -194,11 +191,8 @@ func (f *findings) judgeMistakes(all []activity.Health) {
 // showVerdicts adds a finding for each verdict of package fitness.
 func (f *findings) showVerdicts(verdicts []activity.Verdict) {
 	for _, v := range verdicts {
-		add := f.add
-		if v.Note {
-			add = f.note
-		}
-		add(topicOf(v.Cause), display.Readable(v.Node), display.Readable(v.Describe()), display.Readable(v.Advice))
+		f.report(!v.Note, topicOf(v.Cause), display.Readable(v.Node),
+			display.Readable(v.Describe()), display.Readable(v.Advice))
 	}
 }
 

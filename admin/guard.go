@@ -19,14 +19,6 @@ import (
 // auth and password.
 type refusals struct{ host, origin, auth, password atomic.Uint64 }
 
-func (c *refusals) counts() []Count {
-	return []Count{
-		{"auth", c.auth.Load()},
-		{"host", c.host.Load()},
-		{"origin", c.origin.Load()},
-	}
-}
-
 // guard passes a request to next only if its Host header names this server and it is not a
 // cross-origin request. Except for changes of policies or records and the status page's forms, it must
 // also be a GET or HEAD without a body. A path that lists its own methods sends its own 405.

@@ -22,12 +22,6 @@ var web embed.FS
 // topShown is the number of keys in a list, of those that the user may see.
 const topShown = 10
 
-// page serves the HTML status page.
-type page struct {
-	server   *Server
-	template *template.Template
-}
-
 func parseTemplates() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"count": display.Count[int64], "events": display.Count[uint64], "bytes": display.Bytes, "rate": display.Rate,
@@ -54,14 +48,19 @@ type ranking struct {
 	Rows   []keyRow
 }
 
-// full serves the complete status page. live serves only the changing parts, which page.js polls.
-func (p *page) full(w http.ResponseWriter, r *http.Request) { p.render(w, r, "page.html", nil) }
-func (p *page) live(w http.ResponseWriter, r *http.Request) { p.render(w, r, "live.html", nil) }
+func (s *Server) fullPage(w http.ResponseWriter, r *http.Request) {
+	s.render(w, r, "page.html", nil)
+}
+
+// livePage serves only the changing parts, which page.js polls.
+func (s *Server) livePage(w http.ResponseWriter, r *http.Request) {
+	s.render(w, r, "live.html", nil)
+}
 
 // guarded passes a request to next if its user may read what the view shows.
-func (p *page) guarded(next http.HandlerFunc) http.HandlerFunc {
+func (s *Server) guarded(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		p.server.require(rights{RoleReader, commandsOfView(r)}, next).ServeHTTP(w, r)
+		s.require(rights{RoleReader, commandsOfView(r)}, next).ServeHTTP(w, r)
 	}
 }
 
@@ -74,33 +73,24 @@ func viewName(r *http.Request) string {
 }
 
 // render responds with the named template. failed is the error of a form's action, or nil.
-func (p *page) render(w http.ResponseWriter, r *http.Request, name string, failed error) {
-	v, status := p.server.view(r), http.StatusOK
+func (s *Server) render(w http.ResponseWriter, r *http.Request, name string, failed error) {
+	v, status := s.view(r), http.StatusOK
 	if failed != nil {
 		v.Failed, status = failed.Error(), statusOf(failed)
 	}
 	var out bytes.Buffer
-	if err := p.template.ExecuteTemplate(&out, name, v); err != nil {
-		p.server.ops.Log.Error("cannot render the status page", "err", err)
+	if err := s.template.ExecuteTemplate(&out, name, v); err != nil {
+		s.ops.Log.Error("cannot render the status page", "err", err)
 		writeText(w, http.StatusInternalServerError, "cannot render the status page; see the server log")
 		return
 	}
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.WriteHeader(status)
-	_, _ = out.WriteTo(w) // fails only if the client has disconnected
+	writeBody(w, status, "text/html; charset=utf-8", out.Bytes())
 }
 
-// file serves an embedded file.
-func (*page) file(name, contentType string) http.HandlerFunc {
-	return func(w http.ResponseWriter, _ *http.Request) {
-		content, err := web.ReadFile("web/" + name)
-		if err != nil {
-			writeText(w, http.StatusNotFound, "no such file")
-			return
-		}
-		w.Header().Set("Content-Type", contentType)
-		_, _ = w.Write(content) // fails only if the client has disconnected
-	}
+// serveFile serves an embedded file.
+func serveFile(name, contentType string) http.HandlerFunc {
+	content, _ := web.ReadFile("web/" + name) // routes names only files that exist
+	return func(w http.ResponseWriter, _ *http.Request) { writeBody(w, http.StatusOK, contentType, content) }
 }
 
 // view holds the values of one of the status page's views.
@@ -131,7 +121,7 @@ type view struct {
 func (s *Server) view(r *http.Request) *view {
 	limits := s.limitsFor(s.caller(r))
 	caller, policies := limits.caller, limits.policies
-	snapshot, report := s.gather(r.Context())
+	report, snapshot := s.ops.Report(r.Context()), s.cfg.Node.Snapshot()
 	now := s.ops.Now()
 	v := &view{Status: newStatus(&snapshot, &report, limits, now)}
 	name, live := viewName(r), r.URL.Path == "/live"

@@ -8,11 +8,14 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/ops"
 	"github.com/rlserver/rlserver/ops/adminapi"
+	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/policy/recordjson"
 )
 
@@ -22,12 +25,11 @@ const clientPath = "/client/"
 const maxFormBody = 1 << 10 // bytes
 
 // formRoutes registers the routes that only the page uses, such as the one that asks for an admin's password.
-func (p *page) formRoutes(mux *http.ServeMux) {
-	s := p.server
-	mux.Handle("POST "+grantFormPath, s.require(mayDo(ops.Grant), p.postWith(ops.Grant, s.grantByForm)))
-	mux.Handle("POST "+planFormPath, s.require(mayDo(ops.ChangeClient), p.postWith(ops.ChangeClient, s.changePlanByForm)))
-	mux.Handle("POST "+findPath, p.guarded(p.findByKey))
-	mux.Handle("POST "+historyPath, p.guarded(p.postUndo)) // each edit needs its own commands
+func (s *Server) formRoutes(mux *http.ServeMux) {
+	mux.Handle("POST "+grantFormPath, s.require(mayDo(ops.Grant), s.postWith(ops.Grant, s.grantByForm)))
+	mux.Handle("POST "+planFormPath, s.require(mayDo(ops.ChangeClient), s.postWith(ops.ChangeClient, s.changePlanByForm)))
+	mux.Handle("POST "+findPath, s.guarded(s.findByKey))
+	mux.Handle("POST "+historyPath, s.guarded(s.postUndo)) // each edit needs its own commands
 	mux.HandleFunc("/login", func(w http.ResponseWriter, r *http.Request) {
 		// A browser asks for another password only after a 401, so a reader must not get 403 here.
 		if visitor, hasCredentials := s.permissions(r); visitor.Role < RoleAdmin {
@@ -69,18 +71,17 @@ func (s *Server) explain(w http.ResponseWriter, r *http.Request) error {
 // actor reads a request for an action, and runs the action.
 type actor func(http.ResponseWriter, *http.Request, ops.Action) (adminapi.ActionResult, error)
 
-func (p *page) post(action ops.Action) apiHandler { return p.postWith(action, p.server.act) }
+func (s *Server) post(action ops.Action) apiHandler { return s.postWith(action, s.act) }
 
 // postWith returns a handler that runs an action. After a form's success it redirects to the
 // subject's page, so that a reload does not repeat the action.
-func (p *page) postWith(action ops.Action, act actor) apiHandler {
-	s := p.server
+func (s *Server) postWith(action ops.Action, act actor) apiHandler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		switch result, err := act(w, r, action); {
 		case !s.postsForm(r):
 			return respond(w, result, err)
 		case err != nil:
-			p.render(w, r, "page.html", formError(action, err))
+			s.render(w, r, "page.html", formError(action, err))
 		default:
 			http.Redirect(w, r, s.pageSearch(r).Subject.URL("/")+resultQuery(action, &result), http.StatusSeeOther)
 		}
@@ -203,4 +204,48 @@ func decodeBlock(text []byte, body *adminapi.BlockRequest) bool {
 		return errBlockField
 	})
 	return err == nil && r.End() == nil
+}
+
+// The routes of the forms Grant and Change plan. Those of the API take only JSON, which a form cannot send.
+const (
+	grantFormPath = clientPath + "grant"
+	planFormPath  = clientPath + "plan"
+)
+
+// grantByForm stores a grant, unless that has changed since the form was shown. Changed in its result is the units
+// of the grant that it has replaced.
+func (s *Server) grantByForm(w http.ResponseWriter, r *http.Request, action ops.Action) (adminapi.ActionResult, error) {
+	caller, client := s.caller(r), searchOf(r).Client
+	form, err := s.readForm(w, r)
+	units, badUnits := input.Int(form.Get("units"))
+	if err == nil && badUnits != nil {
+		err = fmt.Errorf("units must be a whole number, such as 5000, got %.40q", form.Get("units"))
+	}
+	if err != nil {
+		return adminapi.ActionResult{}, s.ops.Refuse(caller, action, client, err)
+	}
+	shown, _ := input.Int(form.Get("granted")) // without it, the form replaces no grant
+	granted, err := ops.Wait(r.Context(), func(done func(ops.Granted, error)) {
+		s.ops.Grant(caller, s.ops.StoredName(r.Context(), caller, client), form.Get("quota"), units, &shown, done)
+	})
+	return adminapi.ActionResult{Changed: granted.Previous}, err
+}
+
+// changePlanByForm sets the tier of a record, unless the record has changed since the form was shown.
+func (s *Server) changePlanByForm(w http.ResponseWriter, r *http.Request, action ops.Action) (adminapi.ActionResult, error) {
+	caller, client := s.caller(r), searchOf(r).Client
+	form, err := s.readForm(w, r)
+	version, badVersion := strconv.ParseUint(form.Get("version"), 10, 64)
+	if err == nil && (badVersion != nil || !form.Has("plan")) {
+		err = errors.New("the form lacks the plan or the record's version; use the button Change plan of a client")
+	}
+	if err != nil {
+		return adminapi.ActionResult{}, s.ops.Refuse(caller, action, client, err)
+	}
+	change := policy.RecordChange{Name: client, Tier: new(form.Get("plan")), IfVersion: &version}
+	_, err = ops.Wait(r.Context(), func(done func(ops.ChangedRecord, error)) { s.ops.ChangeRecord(caller, change, done) })
+	if err != nil && statusOf(err) == http.StatusPreconditionFailed {
+		err = fmt.Errorf("the record has changed since the page was loaded, so check it and choose again: %w", err)
+	}
+	return adminapi.ActionResult{}, err
 }

@@ -3,6 +3,8 @@ package admin
 import (
 	"strings"
 	"testing"
+
+	"github.com/rlserver/rlserver/ops/adminapi"
 )
 
 // threeNodes returns a cluster whose third node is unreachable and has HTML in its name.
@@ -15,7 +17,7 @@ func threeNodes() Cluster {
 			{Name: "<script>node</script>", Votes: true},
 		},
 		Slots:     []SlotRange{{0, 4999, "node-1"}, {5000, 14899, "node-2"}, {14900, 14999, ""}, {15000, 16383, "node-1"}},
-		Moves:     []Move{{"node-2", "node-1", 1200}},
+		Moves:     []adminapi.Move{{From: "node-2", To: "node-1", Slots: 1200}},
 		Lapses:    2,
 		Followers: []Follower{{"node-2", 0.0523}},
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -69,10 +70,7 @@ func clusterTiles(status *adminapi.Status) []tile {
 		voters += oneIf(n.Votes)
 		serving += oneIf(n.Serves && n.Slots > 0)
 	}
-	leader := tile{Topic: adminapi.TopicLeader, Value: status.Leader, About: display.Plural(voters, "voter")}
-	if status.Leader == "" {
-		leader.Value = "none"
-	}
+	leader := tile{Topic: adminapi.TopicLeader, Value: cmp.Or(status.Leader, "none"), About: display.Plural(voters, "voter")}
 	fallbacks := tile{Topic: adminapi.TopicFallbacks, Value: "none", About: "last 10 seconds"}
 	switch {
 	case serving == 0 && status.Mode != "standalone" && status.Cluster != "":

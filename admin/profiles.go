@@ -102,8 +102,7 @@ func listProfiles(w http.ResponseWriter) {
 	for _, p := range pprof.Profiles() {
 		page += fmt.Sprintf("<li><a href=\"%[1]s?debug=1\">%[1]s</a> (%d)\n", html.EscapeString(p.Name()), p.Count())
 	}
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	_, _ = io.WriteString(w, page+"</ul>\n")
+	writeBody(w, http.StatusOK, "text/html; charset=utf-8", []byte(page+"</ul>\n"))
 }
 
 // symbols returns the function names of addresses that are separated by "+".

@@ -80,15 +80,17 @@ func writeProblem(w http.ResponseWriter, err error) {
 		Status int    `json:"status"`
 		Detail string `json:"detail"`
 	}{http.StatusText(status), status, err.Error()})
-	w.Header().Set("Content-Type", "application/problem+json")
+	writeBody(w, status, "application/problem+json", append(text, '\n'))
+}
+
+func writeBody(w http.ResponseWriter, status int, contentType string, body []byte) {
+	w.Header().Set("Content-Type", contentType)
 	w.WriteHeader(status)
-	_, _ = yield.Write(w, append(text, '\n')) // fails only if the client has disconnected
+	_, _ = yield.Write(w, body) // fails only if the client has disconnected
 }
 
 func writeJSON(w http.ResponseWriter, status int, text []byte) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_, _ = yield.Write(w, append(text, '\n')) // fails only if the client has disconnected
+	writeBody(w, status, "application/json", append(text, '\n'))
 }
 
 // respond responds with result as JSON, unless err is set.
@@ -140,9 +142,7 @@ func (l *listing) write(w http.ResponseWriter) {
 
 // writeText sends a response with one line of plain text.
 func writeText(w http.ResponseWriter, status int, text string) {
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.WriteHeader(status)
-	_, _ = fmt.Fprintln(w, text) // fails only if the client has disconnected
+	writeBody(w, status, "text/plain; charset=utf-8", []byte(text+"\n"))
 }
 
 func createdIf(created bool) int {

@@ -18,7 +18,6 @@ const maxScrapes = 4
 
 // routes returns the handler for all paths of the admin server.
 func (s *Server) routes() *http.ServeMux {
-	page := &page{s, parseTemplates()}
 	mux := http.NewServeMux()
 	public := func(path string, h http.HandlerFunc) { mux.Handle(path, h) }
 
@@ -31,24 +30,26 @@ func (s *Server) routes() *http.ServeMux {
 		ErrorLog:            slog.NewLogLogger(s.ops.Log.Handler(), slog.LevelError),
 	})))
 	mux.Handle("/v1/openapi.yaml", allowOnly("GET, HEAD"))
-	public("GET /v1/openapi.yaml", serveOpenAPI)
+	public("GET /v1/openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
+		writeBody(w, http.StatusOK, "application/yaml", openAPI)
+	})
 	for _, path := range []string{"/{$}", "/policies", "/clients", historyPath, "/nodes"} {
-		mux.Handle(path, page.guarded(page.full))
+		mux.Handle(path, s.guarded(s.fullPage))
 	}
-	mux.Handle("/live", page.guarded(page.live))
-	public("/page.css", page.file("page.css", "text/css; charset=utf-8"))
-	public("/page.js", page.file("page.js", "text/javascript; charset=utf-8"))
-	public("/favicon.svg", page.file("favicon.svg", "image/svg+xml"))
+	mux.Handle("/live", s.guarded(s.livePage))
+	public("/page.css", serveFile("page.css", "text/css; charset=utf-8"))
+	public("/page.js", serveFile("page.js", "text/javascript; charset=utf-8"))
+	public("/favicon.svg", serveFile("favicon.svg", "image/svg+xml"))
 	mux.Handle(profilesPath, s.require(rights{role: RoleAdmin}, http.HandlerFunc(serveProfiles)))
 	methods := map[string][]string{}
-	for _, r := range s.apiRoutes(page) {
+	for _, r := range s.apiRoutes() {
 		mux.Handle(r.method+" "+r.path, s.require(r.need, s.inTurn(r.handle)))
 		methods[r.path] = append(methods[r.path], strings.Replace(r.method, "GET", "GET, HEAD", 1))
 	}
 	for path, allowed := range methods {
 		mux.Handle(path, allowOnly(strings.Join(allowed, ", ")))
 	}
-	page.formRoutes(mux)
+	s.formRoutes(mux)
 	public("/", func(w http.ResponseWriter, _ *http.Request) {
 		writeText(w, http.StatusNotFound, "not found; try /, /healthz, /readyz, /metrics, /v1/status, /v1/policies, "+
 			"/v1/clients, /v1/usage/NAME, /v1/envoy or /debug/pprof/; /v1/openapi.yaml lists all routes below /v1")
@@ -64,14 +65,14 @@ type route struct {
 }
 
 // apiRoutes returns the routes of the API. One with POST must refuse forms of other sites.
-func (s *Server) apiRoutes(page *page) []route {
+func (s *Server) apiRoutes() []route {
 	const policy, override, record = "/v1/policies/{name}", overridesPath + "{client}", recordsPath + "/{name}"
 	mayBackUp := mayRun("rl.policy.list", "rl.client.list").as(RoleAdmin)
 	all := []route{
 		{"GET", "/v1/status", mayRun("rl.cluster.status"), s.getStatus},
 		{"GET", "/v1/top", mayRun("rl.top"), s.getTop},
 		{"GET", "/v1/usage/{name}", mayRun("rl.usage").as(RoleReader), s.listUsage},
-		{"GET", "/v1/usage/{name}/previous", mayRun("rl.usage").as(RoleReader), s.listPrevious},
+		{"GET", "/v1/usage/{name}/previous", mayRun("rl.usage").as(RoleReader), s.listUsage},
 
 		{"GET", envoyPath, rights{role: RoleReader}, s.exportDomains},
 		{"PUT", envoyPath, mayDo(ops.ApplyDomains).as(RoleAdmin), s.applyDomains},
@@ -89,11 +90,11 @@ func (s *Server) apiRoutes(page *page) []route {
 		{"PUT", restorePath, mayDo(ops.Restore).as(RoleAdmin), s.restore},
 
 		{"GET", adminapi.ExplainPath, mayRun("rl.explain"), s.explain},
-		{"POST", adminapi.BlockPath, mayDo(ops.Block), page.post(ops.Block)},
-		{"POST", adminapi.UnblockPath, mayDo(ops.Unblock), page.post(ops.Unblock)},
-		{"POST", adminapi.ExemptPath, mayDo(ops.Exempt), page.post(ops.Exempt)},
-		{"POST", adminapi.UnexemptPath, mayDo(ops.Unexempt), page.post(ops.Unexempt)},
-		{"POST", adminapi.ResetPath, mayDo(ops.Reset), page.post(ops.Reset)},
+		{"POST", adminapi.BlockPath, mayDo(ops.Block), s.post(ops.Block)},
+		{"POST", adminapi.UnblockPath, mayDo(ops.Unblock), s.post(ops.Unblock)},
+		{"POST", adminapi.ExemptPath, mayDo(ops.Exempt), s.post(ops.Exempt)},
+		{"POST", adminapi.UnexemptPath, mayDo(ops.Unexempt), s.post(ops.Unexempt)},
+		{"POST", adminapi.ResetPath, mayDo(ops.Reset), s.post(ops.Reset)},
 
 		{"GET", adminapi.HistoryPath, rights{role: RoleUser}, s.listHistory}, // each edit needs its own commands
 		{"POST", adminapi.UndoPath, rights{role: RoleUser}, s.undo},
@@ -133,7 +134,9 @@ func (s *Server) read() reading {
 	r := reading{
 		Snapshot: s.cfg.Node.Snapshot(),
 		ready:    s.cfg.Node.Ready() == nil,
-		refused:  s.refused.counts(),
+		refused: []Count{
+			{"auth", s.refused.auth.Load()}, {"host", s.refused.host.Load()}, {"origin", s.refused.origin.Load()},
+		},
 
 		authFailures: s.refused.password.Load(),
 	}
@@ -149,8 +152,3 @@ func (s *Server) read() reading {
 
 //go:embed openapi.yaml
 var openAPI []byte
-
-func serveOpenAPI(w http.ResponseWriter, _ *http.Request) {
-	w.Header().Set("Content-Type", "application/yaml")
-	_, _ = w.Write(openAPI) // fails only if the client has disconnected
-}

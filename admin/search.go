@@ -71,11 +71,11 @@ func questionOf(r *http.Request) (ops.Question, error) {
 const findPath = clientPath + "find"
 
 // findByKey answers the page's form for an API key with a redirect to its client.
-func (p *page) findByKey(w http.ResponseWriter, r *http.Request) {
+func (s *Server) findByKey(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, 4*policy.MaxAPIKey) // percent-encoding triples a byte
-	holder, err := p.server.ops.Holder(p.server.caller(r), strings.TrimSpace(r.PostFormValue("api_key")))
+	holder, err := s.ops.Holder(s.caller(r), strings.TrimSpace(r.PostFormValue("api_key")))
 	if err != nil {
-		p.render(w, r, "page.html", err)
+		s.render(w, r, "page.html", err)
 		return
 	}
 	http.Redirect(w, r, adminapi.Subject{Client: holder}.URL("/"), http.StatusSeeOther)

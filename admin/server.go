@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"html/template"
 	"log/slog"
 	"net"
 	"net/http"
@@ -92,12 +93,13 @@ func (w timedWriter) renewDeadline() {
 
 // Server is the admin HTTP server of one node.
 type Server struct {
-	cfg     Config
-	ops     *ops.Core // a copy of Config.Ops, with the functions that only this server sets
-	http    *http.Server
-	history samples
-	refused refusals
-	turn    chan struct{} // full while a request with a large body runs
+	cfg      Config
+	ops      *ops.Core // a copy of Config.Ops, with the functions that only this server sets
+	http     *http.Server
+	template *template.Template // of the status page
+	history  samples
+	refused  refusals
+	turn     chan struct{} // full while a request with a large body runs
 
 	warnings atomic.Pointer[cachedWarnings]
 
@@ -108,7 +110,7 @@ type Server struct {
 
 // New returns a Server. Call Serve to start it.
 func New(cfg Config) *Server {
-	s := &Server{cfg: cfg, ops: new(*cfg.Ops), turn: make(chan struct{}, 1)}
+	s := &Server{cfg: cfg, ops: new(*cfg.Ops), template: parseTemplates(), turn: make(chan struct{}, 1)}
 	s.ops.Ready = cfg.Node.Ready
 	s.ops.ReadOnly = s.refuseOnGateway
 	s.ctx, s.stop = context.WithCancel(context.Background())

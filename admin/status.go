@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"net/http"
 	"slices"
 	"time"
@@ -13,14 +12,8 @@ import (
 )
 
 func (s *Server) getStatus(w http.ResponseWriter, r *http.Request) error {
-	snapshot, report := s.gather(r.Context())
+	report, snapshot := s.ops.Report(r.Context()), s.cfg.Node.Snapshot()
 	return respond(w, newStatus(&snapshot, &report, s.limitsFor(s.caller(r)), s.ops.Now()), nil)
-}
-
-// gather returns this node's statistics, and the report of the whole cluster.
-func (s *Server) gather(ctx context.Context) (Snapshot, activity.Report) {
-	report := s.ops.Report(ctx)
-	return s.cfg.Node.Snapshot(), report
 }
 
 // newStatus describes and judges the cluster, for /v1/status and the status page.

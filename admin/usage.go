@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"net/http"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/rlserver/rlserver/internal/base/input"
@@ -14,18 +15,10 @@ import (
 	"github.com/rlserver/rlserver/report/display"
 )
 
-func (s *Server) listUsage(w http.ResponseWriter, r *http.Request) error {
-	return s.usagePage(w, r, false)
-}
-
-func (s *Server) listPrevious(w http.ResponseWriter, r *http.Request) error {
-	return s.usagePage(w, r, true)
-}
-
-// usagePage responds with one page of the buckets that the visitor may see: {"usage": [...], "next": "..."}.
+// listUsage responds with one page of the buckets that the visitor may see: {"usage": [...], "next": "..."}.
 // The query parameter from is the next of the previous page, and above is the least percentage of the limit.
-func (s *Server) usagePage(w http.ResponseWriter, r *http.Request, previous bool) error {
-	query := r.URL.Query()
+func (s *Server) listUsage(w http.ResponseWriter, r *http.Request) error {
+	query, previous := r.URL.Query(), strings.HasSuffix(r.Pattern, "/previous")
 	var above int64 // in hundredths of a percent
 	if text := query.Get("above"); query.Has("above") {
 		var err error

@@ -15,6 +15,7 @@ import (
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/node/config"
+	"github.com/rlserver/rlserver/ops/adminapi"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/report/activity"
 	"github.com/rlserver/rlserver/resp/server"
@@ -299,7 +300,7 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 		c.Slots, c.Lapses, c.Drift = adminSlotRanges(n.Slots()), n.Lease().Lapses, n.ClockDrift()
 		c.Unfollowed = int64(n.Unfollowed())
 		for _, t := range n.Transfers() {
-			c.Moves = append(c.Moves, admin.Move{From: t.From, To: t.To, Slots: int64(t.Slots)})
+			c.Moves = append(c.Moves, adminapi.Move{From: t.From, To: t.To, Slots: int64(t.Slots)})
 		}
 	}
 	for _, f := range n.Followers() {
