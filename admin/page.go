@@ -190,3 +190,22 @@ func (s *Server) addIncident(v *view, r *http.Request, q ops.Question, report *a
 		v.LoginURL = q.Subject.URL("/login")
 	}
 }
+
+// commandsOfView returns the commands whose replies a view of the status page shows.
+func commandsOfView(r *http.Request) []string {
+	commands := []string{"rl.cluster.status"}
+	if !searchOf(r).Empty() || r.URL.Path == findPath {
+		commands = append(commands, "rl.explain")
+	}
+	switch viewName(r) {
+	case "policies":
+		return append(commands, "rl.policy.list")
+	case "clients":
+		return append(commands, "rl.top", "rl.client.list")
+	case "history":
+		return commands
+	case "nodes":
+		return append(commands, "rl.node.list")
+	}
+	return append(commands, "rl.top")
+}

@@ -1,7 +1,7 @@
 package commands
 
 import (
-	"slices"
+	"maps"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -93,21 +93,10 @@ func (d *Dispatcher) CommandCounts() []CommandCount {
 	return counts
 }
 
-// ErrorCount is the number of error replies with one code, as in INFO errorstats.
-type ErrorCount struct {
-	Code string // the first word of the reply
-	N    uint64
-}
-
-// ErrorCounts returns the counts of at most 32 error codes (maxErrorCodes), sorted by code. CONFIG
-// RESETSTAT deletes them.
-func (d *Dispatcher) ErrorCounts() []ErrorCount {
+// ErrorCounts returns the numbers of error replies by their first word, for at most maxErrorCodes of those.
+// CONFIG RESETSTAT deletes them.
+func (d *Dispatcher) ErrorCounts() map[string]uint64 {
 	d.errorStats.mu.Lock()
 	defer d.errorStats.mu.Unlock()
-	counts := make([]ErrorCount, 0, len(d.errorStats.byCode))
-	for code, n := range d.errorStats.byCode {
-		counts = append(counts, ErrorCount{code, n})
-	}
-	slices.SortFunc(counts, func(a, b ErrorCount) int { return strings.Compare(a.Code, b.Code) })
-	return counts
+	return maps.Clone(d.errorStats.byCode)
 }

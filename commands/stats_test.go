@@ -26,7 +26,7 @@ func TestCounts(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("commands (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff([]commands.ErrorCount{{Code: "ERR", N: 3}}, w.handler.ErrorCounts()); diff != "" {
+	if diff := cmp.Diff(map[string]uint64{"ERR": 3}, w.handler.ErrorCounts()); diff != "" {
 		t.Errorf("errors (-want +got):\n%s", diff)
 	}
 	all := w.handler.CommandCounts()

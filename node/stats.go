@@ -107,8 +107,8 @@ func (ns *nodeStats) Snapshot() admin.Snapshot {
 	for _, c := range ns.node.dispatcher.CommandCounts() {
 		s.Commands = append(s.Commands, admin.CommandCount(c))
 	}
-	for _, e := range ns.node.dispatcher.ErrorCounts() {
-		s.Errors = append(s.Errors, admin.Count{Name: e.Code, N: e.N})
+	for code, n := range ns.node.dispatcher.ErrorCounts() {
+		s.Errors = append(s.Errors, admin.Count{Name: code, N: n})
 	}
 	ns.addProxyStats(&s)
 	for a := range s.Decisions {
