@@ -207,8 +207,8 @@ func (ac *Accounts) remove(at *address) {
 // countOf returns e as a count, which shares its log and its request IDs.
 func (ac *Accounts) countOf(sl *slot, e *entry, now int64) account.Count {
 	return account.Count{
-		Role: e.kind().role(e.key()), Spec: *ac.specs.at(e.bits), Bucket: sl.bucket(e), Bases: ac.store.Gaps.basesOf(sl, e), Strict: e.strict(),
-		Terms: ac.specs.terms(e.bits), Written: e.charged(now), Arrived: e.bits&installedFlag != 0,
+		Role: e.kind().role(e.key()), Spec: *ac.specs.at(e.bits), Bucket: sl.bucket(e), Bases: ac.store.Gaps.basesOf(sl, e),
+		Strict: e.strict(), Terms: ac.specs.terms(e.bits), Written: e.charged(now), Arrived: e.bits&installedFlag != 0,
 	}
 }
 

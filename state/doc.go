@@ -45,8 +45,8 @@
 // # Using a Store
 //
 // Callers pass the time as non-negative Unix nanoseconds, and call Sweep regularly, because the store has no clock and
-// starts no goroutine. A Store and its parts are safe for concurrent use. DESIGN.md lists the parts, the invariants and
-// the locking rules.
+// starts no goroutine. A Store and its parts are safe for concurrent use, unless a method says otherwise. DESIGN.md
+// lists the parts, the invariants and the locking rules.
 //
 // This package is not part of the API, and may change in any release.
 package state

@@ -44,8 +44,8 @@ func (gs *Gaps) ensure(sl *slot) *slotGaps {
 	return sl.gaps
 }
 
-// Set sets the slot versions, ascending, of the takeovers from before which Merge may still get
-// copies of the slot. Call it before the slot is served. Without any, the slot drops its bases and marks.
+// Set sets the slot versions, ascending, of the takeovers from before which Accounts.Merge may still
+// get copies of the slot. Call it before the slot is served. Without any, the slot drops its bases and marks.
 func (gs *Gaps) Set(slot uint16, versions []uint64, now int64) {
 	sl := &gs.store.slots[slot%Slots]
 	if len(versions) == 0 {

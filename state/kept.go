@@ -38,7 +38,7 @@ func parseKept(key []byte) account.KeptID {
 }
 
 // KeepCounts makes the store follow the detours in the policies that current returns; see policy.Detour.
-// current runs in every decision of a policy, possibly with a slot locked. Also call KeptCounts.Tidy and
+// current runs in every decision of a policy, possibly with a slot locked. Also call Tidy and
 // Schedules.Follow regularly. The records in these policies say which clients are customers, who are evicted last.
 func (s *Store) KeepCounts(current func() *policy.View) { s.currentView.Store(&current) }
 

@@ -15,7 +15,7 @@ import (
 // release has stored with the secrets moves there. Only the owner of a slot moves entries, and its copies follow.
 type Labels struct {
 	store   *Store
-	allowed atomic.Pointer[func() bool] // set by Labels.UseIf
+	allowed atomic.Pointer[func() bool] // set by UseIf
 	// marked has, by BucketName, the names whose values some requests mark as secrets.
 	marked    atomic.Pointer[map[string][]string]
 	unchecked slotSet     // the slots that may have secrets
@@ -33,7 +33,7 @@ func (l *Labels) drop() {
 // does not know labels may get the buckets.
 func (l *Labels) UseIf(allowed func() bool) { l.allowed.Store(&allowed) }
 
-// InUse reports what the function of Labels.UseIf returns, or true without one.
+// InUse reports what the function of UseIf returns, or true without one.
 func (l *Labels) InUse() bool {
 	allowed := l.allowed.Load()
 	return allowed == nil || (*allowed)()

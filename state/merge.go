@@ -7,7 +7,7 @@ import (
 	"github.com/rlserver/rlserver/state/account"
 )
 
-// This file passes units that were counted elsewhere to their accounts.
+// This file passes units that were counted elsewhere to their accounts: by a fallback, in a returning copy or in a backup.
 
 // Add charges the unpaid units of r to the bucket with r's key; see account.Account.Pay.
 // After ErrNoRoom, nothing is charged.

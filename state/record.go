@@ -67,7 +67,8 @@ func (s *Store) recordsAt(sl *slot, pos uint64, now int64, forBackup bool, visit
 			if !kinds[e.kind()].backup {
 				return
 			}
-			s.Schedules.reschedule(sl, e, seenView{view: s.view()}, now) // the records of a backup do not say when their anchors changed
+			// The records of a backup do not say when their anchors changed.
+			s.Schedules.reschedule(sl, e, seenView{view: s.view()}, now)
 		}
 		if e.strict() || !s.isRedundant(sl, e, now) || s.Accounts.ended(sl, e, now) != nil {
 			b.add(s, sl, e, now, 0)
@@ -238,7 +239,7 @@ func (s *Store) install(at address, r *Record, now int64, collectors Collector) 
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	sl.takes = nil   // drop the recorded charges, so that GiveBack cannot undo one on the replaced bucket
-	var q decideArgs // filled field by field, as in decideKey
+	var q decideArgs // filled field by field, as in Decide
 	q.address, q.now, q.spec, q.strict = at, now, r.Spec, r.Strict
 	q.bucket, q.fullIn = r.Bucket, limit.FullIn(r.Spec, &r.Bucket, now)
 	remained, grown := r.Spec.Capacity(), int64(0)

@@ -164,12 +164,12 @@ func (ri *requestIDs) trim(sl *slot, e *entry, now, idle int64) {
 	})
 }
 
-// change calls change, which deletes some of e's request IDs, and returns the bytes that this has freed. Unless change
+// change calls remove, which deletes some of e's request IDs, and returns the bytes that this has freed. Unless remove
 // returns true, their table goes too.
-func (ri *requestIDs) change(sl *slot, e *entry, change func(*limit.Spec) (keep bool)) (freed int64) {
+func (ri *requestIDs) change(sl *slot, e *entry, remove func(*limit.Spec) (keep bool)) (freed int64) {
 	b, spec := sl.bucket(e), ri.specs.at(e.bits)
 	all, ids := stateBytes(&b), idBytes(spec, &b)
-	if !change(spec) {
+	if !remove(spec) {
 		b.Reservations = nil
 		sl.put(e, &b)
 	}

@@ -103,7 +103,10 @@ func TestReadersMissNoMovedEntry(t *testing.T) {
 	for name, read := range map[string]func(*Store, Visit){
 		"Records": func(s *Store, visit Visit) { s.Records(slot, start, visit) },
 		"Changed": func(s *Store, visit Visit) { s.Changes.Changed(ForDisk, slot, start, visit) },
-		"resync":  func(s *Store, visit Visit) { s.Changes.Anew(ForDisk, slot); s.Changes.Changed(ForDisk, slot, start, visit) },
+		"resync": func(s *Store, visit Visit) {
+			s.Changes.Anew(ForDisk, slot)
+			s.Changes.Changed(ForDisk, slot, start, visit)
+		},
 	} {
 		s := newStore(t, func(c *Config) { c.Collect = ForDisk })
 		for i := range keys {

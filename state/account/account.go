@@ -3,6 +3,8 @@
 //
 // Package state loads an Account, calls one method, and stores the counts that this has replaced. The example follows one
 // count through a failover, with numbers. DESIGN.md has the invariants.
+//
+// This package is not part of the API, and may change in any release.
 package account
 
 import (

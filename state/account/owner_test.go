@@ -294,7 +294,9 @@ func previousOf(bill account.Bill) endedWindow {
 	return endedWindow{Start: w.Start, End: w.End, Limit: w.Terms.Included(), Overage: w.Terms.Overage(), Used: w.Used}
 }
 
-func (o *owner) lastWindow() endedWindow { return previousOf(o.Accounts.Bill(home, o.ask().Key, o.now)) }
+func (o *owner) lastWindow() endedWindow {
+	return previousOf(o.Accounts.Bill(home, o.ask().Key, o.now))
+}
 
 // expectPrevious checks the previous window, and that a scan finds it once.
 func (o *owner) expectPrevious(want endedWindow) {
