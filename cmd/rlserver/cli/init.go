@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -35,7 +34,7 @@ Examples:
 `
 
 func initCluster(c *call) action {
-	r := setup.Request{Now: time.Now(), Rand: rand.Reader}
+	r := setup.Request{Now: time.Now()}
 	c.flags.StringVar(&r.Out, "out", "", "`directory` for the folders: a new one, or that of an earlier run")
 	c.flags.StringVar(&r.Proxy, "proxy", "", "`name` of the proxy: nginx, caddy, traefik, envoy or none (default: none)")
 	c.flags.Func("proxy-hosts", "all `hosts` on which the proxy runs, with commas between them", appendList(&r.ProxyHosts))

@@ -3,6 +3,7 @@ package setup
 import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -103,7 +104,7 @@ func readPair(out *output, folder, certName, keyName string) (tls.Certificate, e
 
 // issue returns a new key and its certificate as PEM. Without a CA, the key signs its own certificate.
 func issue(r Request, ca *tls.Certificate, wanted *x509.Certificate) (cert, key string, err error) {
-	private, err := ecdsa.GenerateKey(elliptic.P256(), r.Rand)
+	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return "", "", err
 	}
@@ -112,7 +113,7 @@ func issue(r Request, ca *tls.Certificate, wanted *x509.Certificate) (cert, key 
 	}
 	wanted.NotBefore = r.Now.AddDate(0, 0, -1) // a machine's clock may be behind
 	wanted.BasicConstraintsValid = true
-	certDER, certErr := x509.CreateCertificate(r.Rand, wanted, ca.Leaf, private.Public(), ca.PrivateKey)
+	certDER, certErr := x509.CreateCertificate(rand.Reader, wanted, ca.Leaf, private.Public(), ca.PrivateKey)
 	keyDER, keyErr := x509.MarshalPKCS8PrivateKey(private)
 	cert = string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certDER}))
 	key = string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}))

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -48,7 +47,7 @@ type output struct {
 	warnings []string // about the files that were read
 }
 
-func openOutput(dir string, rand io.Reader) (*output, error) {
+func openOutput(dir string) (*output, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, err
@@ -63,9 +62,8 @@ func openOutput(dir string, rand io.Reader) (*output, error) {
 	}
 	out.isNew = true
 	out.add(".gitignore", "# These folders contain secrets.\n*\n")
-	out.record = record{Version: recordVersion, Digests: map[string]string{}}
-	out.record.ID, err = randomHex(rand, 8)
-	return out, err
+	out.record = record{Version: recordVersion, ID: randomHex(8), Digests: map[string]string{}}
+	return out, nil
 }
 
 func (o *output) readRecord() error {

@@ -1,11 +1,11 @@
 package setup
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
-	"io"
 	"os"
 	"regexp"
 	"slices"
@@ -64,21 +64,17 @@ func secretNames() []string {
 }
 
 // addSecrets adds all secrets to a new output, and returns the users with their passwords.
-func addSecrets(out *output, rand io.Reader) ([]user, error) {
+func addSecrets(out *output) []user {
 	secrets := map[string]string{}
 	for _, name := range secretNames() {
-		secret, err := randomHex(rand, secretBytes)
-		if err != nil {
-			return nil, err
-		}
-		out.add(secretFile(name), secret+"\n")
-		secrets[name] = secret
+		secrets[name] = randomHex(secretBytes)
+		out.add(secretFile(name), secrets[name]+"\n")
 	}
 	users := allUsers()
 	for i := range users {
 		users[i].passwords = []string{secrets[users[i].Name]}
 	}
-	return users, nil
+	return users
 }
 
 // readUsers returns the users with the passwords in the operator's folder. Only the first run creates secrets.
@@ -87,7 +83,7 @@ func readUsers(out *output, r Request) ([]user, error) {
 		return nil, fmt.Errorf("--change and --drop-old need the directory of an earlier run, but %s is new", out.dir)
 	}
 	if out.isNew {
-		return addSecrets(out, r.Rand)
+		return addSecrets(out), nil
 	}
 	changed, err := changeSecrets(out, r)
 	if err != nil {
@@ -108,10 +104,10 @@ func readUsers(out *output, r Request) ([]user, error) {
 	return users, nil
 }
 
-func randomHex(rand io.Reader, bytes int) (string, error) {
+func randomHex(bytes int) string {
 	random := make([]byte, bytes)
-	_, err := io.ReadFull(rand, random)
-	return hex.EncodeToString(random), err
+	_, _ = rand.Read(random) // it never fails
+	return hex.EncodeToString(random)
 }
 
 func digest(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
@@ -187,10 +183,7 @@ func changeSecrets(out *output, r Request) (map[string][]string, error) {
 		case drop && len(values) == 1:
 			return nil, fmt.Errorf("the secret %[1]s has no old value to drop: begin with --change %[1]s", name)
 		case len(values) == 1:
-			value, err := randomHex(r.Rand, secretBytes)
-			if err != nil {
-				return nil, err
-			}
+			value := randomHex(secretBytes)
 			values, note = append(values, value), swapNote(value)
 		case !isDeployed, drop && awaitsSwap:
 			return nil, fmt.Errorf("not every machine has the last round of the secret %s: first run %s\n"+

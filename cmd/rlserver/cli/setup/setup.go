@@ -7,7 +7,7 @@
 package setup
 
 import (
-	"io"
+	"cmp"
 	"path/filepath"
 	"slices"
 	"time"
@@ -23,7 +23,6 @@ type Request struct {
 	Remove string // a host
 	Renew  bool   // replace the nodes' certificates
 	Now    time.Time
-	Rand   io.Reader
 }
 
 // Result says what a run has done. Its paths are relative to Request.Out.
@@ -38,7 +37,7 @@ type Result struct {
 
 // Run writes the folders. It writes nothing unless the request and all existing files are valid.
 func Run(r Request) (Result, error) {
-	out, err := openOutput(r.Out, r.Rand)
+	out, err := openOutput(r.Out)
 	if err != nil {
 		return Result{}, err
 	}
@@ -59,18 +58,14 @@ func Run(r Request) (Result, error) {
 	}
 	operator := base
 	operator.Dir, operator.Files = filepath.Join(out.dir, operatorFolder), []string{"env", "policies.yaml", deployScript}
-	if err := addFolder(out, operatorFolder, operator); err != nil {
-		return Result{}, err
-	}
 	applications := base
 	applications.Files = []string{"app.env", caCert}
-	if err := addFolder(out, appFolder, applications); err != nil {
-		return Result{}, err
-	}
+	err = cmp.Or(addFolder(out, operatorFolder, operator), addFolder(out, appFolder, applications))
 	for _, machine := range base.machines() {
-		if err := addFolder(out, machine.Name, machine, "install"); err != nil {
-			return Result{}, err
-		}
+		err = cmp.Or(err, addFolder(out, machine.Name, machine, "install"))
+	}
+	if err != nil {
+		return Result{}, err
 	}
 	if err := out.checkEdited(base.user("proxy")); err != nil {
 		return Result{}, err
