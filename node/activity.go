@@ -101,7 +101,7 @@ func (n *Node) health() activity.Health {
 
 // checkDiskSpace notices a full disk even while the node has nothing to write. It may wait for a disk that hangs.
 func (n *Node) checkDiskSpace() {
-	isLow := func(free int64, err error) bool { return err == nil && free < max(int64(n.cfg.DiskReserve), leastFree) }
+	isLow := func(free int64, err error) bool { return err == nil && free < max(n.cfg.DiskReserve, leastFree) }
 	files, dir := n.opts.Platform.Files, n.cfg.Cluster.Dir
 	free, err := files(filepath.Join(dir, "buckets")).Free()
 	if err == nil {

@@ -44,7 +44,5 @@ const lastBackupFile = "last-backup"
 func (n *Node) noteBackup() {
 	now := uint64(n.now() / int64(time.Second))
 	n.stats.lastBackup.Store(now)
-	if err := n.saveNote(lastBackupFile, now); err != nil {
-		n.log.Warn("after a restart, the metrics will lack the time of the last backup", "err", err)
-	}
+	n.saveNote(lastBackupFile, now, "after a restart, the metrics will lack the time of the last backup")
 }

@@ -74,6 +74,9 @@ type clusterView interface {
 	Risks() activity.Risks
 	Missing() activity.Missing
 	MemberDenials(ids []denylog.ID, skip []string) (runs []denylog.Run, missing []string)
+	AskAs(q cluster.Questions, notAsked error) // forwards requests to the owners of their slots
+	Sharers() int                              // the processes that divide a limit while an owner is unavailable
+	HasOldOwner() bool
 }
 
 // role holds the settings of the engine and the dispatcher that differ between a standalone node,
@@ -215,10 +218,10 @@ func (c *components) loading() error {
 // newBuckets returns an empty bucket store. collect selects the readers (disk, replica) for which
 // it tracks changed buckets. Its hash and its eviction order are seeded randomly, so that a client
 // cannot choose keys that all land in one search tree and slow down lookups.
-func newBuckets(memory config.Bytes, sweepIdle time.Duration, maxIDs int64, collect state.Collector) (*state.Store, error) {
+func newBuckets(memory int64, sweepIdle time.Duration, maxIDs int64, collect state.Collector) (*state.Store, error) {
 	seed := maphash.MakeSeed()
 	return state.New(state.Config{
-		MaxMemory: int64(memory),
+		MaxMemory: memory,
 		Collect:   collect,
 		MaxIDs:    maxIDs,
 		SweepIdle: sweepIdle,

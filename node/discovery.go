@@ -19,13 +19,8 @@ func (n *Node) openDirectory() {
 
 // observeMembers implements cluster.Config.Observe. The cluster starts before the rest of the node.
 func (n *Node) observeMembers(members []discovery.Member) (own discovery.Contact) {
-	select {
-	case <-n.assembled:
-	default:
+	if !isClosed(n.assembled) || n.sockets == nil { // without sockets, the start has failed
 		return own
-	}
-	if n.sockets == nil {
-		return own // the start has failed
 	}
 	return n.directory.Observe(members)
 }

@@ -15,24 +15,15 @@ import (
 // requests while a key's owner is unavailable.
 const maxFallbackMemory = 64 << 20
 
-// clusterClient forwards requests to the owners of their slots (AskAs), and counts the processes
-// that divide a limit while an owner is unavailable (Sharers).
-// cluster.Node and cluster.Gateway implement it.
-type clusterClient interface {
-	AskAs(q cluster.Questions, notAsked error)
-	Sharers() int
-	HasOldOwner() bool
-}
-
 // forwarding returns the settings with which a member or a gateway forwards requests to a key's owner.
 // fallback holds the buckets for deciding locally if that owner is unavailable.
-func (n *Node) forwarding(to clusterClient, fallback *state.Store) *decide.Forwarding {
+func (n *Node) forwarding(fallback *state.Store) *decide.Forwarding {
 	return &decide.Forwarding{
-		Forwarder:    forwarder{to},
+		Forwarder:    forwarder{n.cluster},
 		OnError:      n.cfg.Cluster.Fallback(),
 		FallbackKeys: fallback,
-		Nodes:        func() int64 { return int64(to.Sharers()) },
-		HasOldOwner:  to.HasOldOwner,
+		Nodes:        func() int64 { return int64(n.cluster.Sharers()) },
+		HasOldOwner:  n.cluster.HasOldOwner,
 	}
 }
 
@@ -99,7 +90,7 @@ func addGiveBacks(s *admin.Snapshot, engine *decide.Stats) {
 }
 
 // forwarder adapts the cluster to decide.Forwarder.
-type forwarder struct{ to clusterClient }
+type forwarder struct{ to clusterView }
 
 // Ask implements decide.Forwarder. It forwards the requests to the owners of their slots.
 func (f forwarder) Ask(q decide.Questions) { f.to.AskAs(q, decide.ErrNotExecuted) }

@@ -38,7 +38,7 @@ func (n *Node) openGateway() (r role, err error) {
 	})
 	r.engine = decide.Config{
 		Ownership:  gatewayOwnership{gateway},
-		Forwarding: n.forwarding(gateway, n.buckets),
+		Forwarding: n.forwarding(n.buckets),
 		LacksCopy:  gateway.LacksCopy,
 		Safeguard:  gateway.Safeguard,
 	}
@@ -49,83 +49,76 @@ func (n *Node) openGateway() (r role, err error) {
 	return r, nil
 }
 
-// gatewayPolicies gives read-only access to the cluster's policies.
+// gatewayPolicies gives access to the gateway's copy of the policies, which may lag behind the cluster. It refuses
+// all changes.
 type gatewayPolicies struct {
 	gateway *cluster.Gateway
 	bounds  limit.Bounds
 }
 
-// View implements ops.Policies. It returns the gateway's copy of the policies, which may lag
-// behind the cluster.
+// View implements ops.Policies.
 func (p gatewayPolicies) View() *policy.View { return p.gateway.View().Policies }
 
 // Latest implements ops.Policies. It always fails, because only a member can provide policies
 // that are certainly up to date.
 func (p gatewayPolicies) Latest(done func(*policy.View, error)) { done(nil, p.gateway.ReadOnlyError()) }
 
-// Bounds implements ops.Policies. It returns the configured bounds that a policy's limit must
-// stay within.
+// Bounds implements ops.Policies.
 func (p gatewayPolicies) Bounds() limit.Bounds { return p.bounds }
 
-// Set implements ops.Policies. It always fails, because a gateway cannot change policies.
+// Set implements ops.Policies.
 func (p gatewayPolicies) Set(_ *policy.Policy, _ *uint64, done func(version uint64, err error)) {
 	done(0, p.gateway.ReadOnlyError())
 }
 
-// Delete implements ops.Policies. It always fails, because a gateway cannot change policies.
+// Delete implements ops.Policies.
 func (p gatewayPolicies) Delete(_ string, _ *uint64, done func(existed bool, err error)) {
 	done(false, p.gateway.ReadOnlyError())
 }
 
-// ChangeRecords implements policy.RecordStore. It always fails, because a gateway cannot change records.
+// ChangeRecords implements policy.RecordStore.
 func (p gatewayPolicies) ChangeRecords(_ []policy.RecordChange, done func(policy.RecordResult, error)) {
 	done(policy.RecordResult{}, p.gateway.ReadOnlyError())
 }
 
-// SetGrant implements policy.RecordStore. It always fails, because a gateway cannot change grants.
+// SetGrant implements policy.RecordStore.
 func (p gatewayPolicies) SetGrant(_ policy.Grant, done func(previous int64, err error)) {
 	done(0, p.gateway.ReadOnlyError())
 }
 
-// ChangeList implements ops.Policies. It always fails, because a gateway cannot change policies.
+// ChangeList implements ops.Policies.
 func (p gatewayPolicies) ChangeList(_ []policy.Change, done func(error)) {
 	done(p.gateway.ReadOnlyError())
 }
 
-// gatewayAdapter adapts cluster.Gateway to commands.Cluster.
+// gatewayAdapter adapts cluster.Gateway to commands.Cluster. It refuses all changes.
 type gatewayAdapter struct {
 	gateway *cluster.Gateway
 	name    string
 }
 
-// Nodes implements commands.Cluster. It returns the cluster's members, each with the number of
-// slots that it owns.
+// Nodes implements commands.Cluster.
 func (g gatewayAdapter) Nodes() []commands.NodeInfo {
 	return nodeInfos(g.gateway.Members(), g.gateway.Owned)
 }
 
-// Change implements commands.Cluster. It always fails, because a gateway cannot change the
-// cluster's members.
+// Change implements commands.Cluster.
 func (g gatewayAdapter) Change(_ commands.NodeChange, _ string, done func(error)) {
 	done(g.gateway.ReadOnlyError())
 }
 
-// Slots implements commands.Cluster. It returns the slot ranges and their owners, as far as the
-// gateway knows them.
+// Slots implements commands.Cluster.
 func (g gatewayAdapter) Slots() []commands.SlotRange { return slotRanges(g.gateway.Slots()) }
 
-// Move implements commands.Cluster. It always fails, because a gateway cannot change the owners of
-// slots.
+// Move implements commands.Cluster.
 func (g gatewayAdapter) Move(_, _ uint16, _ string, done func(error)) {
 	done(g.gateway.ReadOnlyError())
 }
 
-// Rebalance implements commands.Cluster. It always fails, because a gateway cannot turn the
-// automatic distribution of slots on or off.
+// Rebalance implements commands.Cluster.
 func (g gatewayAdapter) Rebalance(_ bool, done func(error)) { done(g.gateway.ReadOnlyError()) }
 
-// Status implements commands.Cluster. It returns the gateway's fields of RL.CLUSTER.STATUS in
-// display order.
+// Status implements commands.Cluster.
 func (g gatewayAdapter) Status() []commands.Field {
 	s, view := gatewaySnapshot(g.gateway), g.gateway.View()
 	state, ready := "ok", "yes"
@@ -152,3 +145,15 @@ func (g gatewayAdapter) Status() []commands.Field {
 		{Name: "policies", Value: strconv.Itoa(view.Policies.Len())},
 	}
 }
+
+// gatewayOwnership implements decide.Ownership for a gateway, which owns no slot.
+type gatewayOwnership struct{ *cluster.Gateway }
+
+// MayAnswer implements decide.Ownership.
+func (gatewayOwnership) MayAnswer() bool { return false }
+
+// Holds implements decide.Ownership.
+func (gatewayOwnership) Holds(uint16, uint64) bool { return false }
+
+// Owner implements decide.Ownership.
+func (o gatewayOwnership) Owner(slot uint16) string { return o.Gateway.Owner(slot).Name }

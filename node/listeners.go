@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -55,14 +56,6 @@ func (c clientListeners) all() (listeners []net.Listener) {
 		}
 	}
 	return listeners
-}
-
-// serve makes s accept clients on each listener in the background. For each listener that stops,
-// ended receives the error.
-func (c clientListeners) serve(s *server.Server, tasks *sync.WaitGroup, ended chan<- error) {
-	for _, l := range c.all() {
-		tasks.Go(func() { ended <- s.Serve(l) })
-	}
 }
 
 func (c clientListeners) close() {
@@ -139,21 +132,15 @@ func (c *httpsConn) handshake() {
 		return
 	}
 	c.listener.failed(c.RemoteAddr().String(), err)
-	var noTLS tls.RecordHeaderError
-	if errors.As(err, &noTLS) && noTLS.Conn != nil && speaksHTTP(noTLS.RecordHeader) {
+	if noTLS, ok := errors.AsType[tls.RecordHeaderError](err); ok && noTLS.Conn != nil && speaksHTTP(noTLS.RecordHeader) {
 		_, _ = io.WriteString(noTLS.Conn, "HTTP/1.0 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\n\r\n"+
 			"this address speaks HTTPS ("+c.listener.flag+")\n") // ignore errors: the client may be gone
 	}
 }
 
-// speaksHTTP reports whether the first five bytes begin a plain HTTP request with a
-// common method.
+// speaksHTTP reports whether the first five bytes begin a plain HTTP request with a common method.
 func speaksHTTP(began [5]byte) bool {
-	switch string(began[:]) {
-	case "GET /", "HEAD ", "POST ", "PUT /", "DELET", "OPTIO":
-		return true
-	}
-	return false
+	return slices.Contains([]string{"GET /", "HEAD ", "POST ", "PUT /", "DELET", "OPTIO"}, string(began[:]))
 }
 
 // httpRefusal is the reply to a plain HTTP connection that exceeds a connection limit.

@@ -28,7 +28,7 @@ const (
 // reason does not hide a rare one. Values of "why" must be constants; text that a peer controls
 // belongs in "err".
 type repeatLimiter struct {
-	next   slog.Handler
+	slog.Handler
 	shared *repeatCounts
 }
 
@@ -46,23 +46,15 @@ type repeatKey struct {
 	why     string
 }
 
-func keyOf(record slog.Record) repeatKey {
-	key := repeatKey{level: record.Level, message: record.Message}
-	record.Attrs(func(a slog.Attr) bool {
-		if a.Key == "why" {
+func keyOf(record slog.Record) (key repeatKey, audit bool) {
+	key = repeatKey{level: record.Level, message: record.Message}
+	for a := range record.Attrs {
+		if a.Key == "why" && key.why == "" {
 			key.why = a.Value.String()
 		}
-		return key.why == ""
-	})
-	return key
-}
-
-func isAudit(record slog.Record) (audit bool) {
-	record.Attrs(func(a slog.Attr) bool {
-		audit = a.Key == "audit"
-		return !audit
-	})
-	return audit
+		audit = audit || a.Key == "audit"
+	}
+	return key, audit
 }
 
 // LimitRepeats returns a logger that writes to next, but summarizes messages that repeat. stop ends its
@@ -94,33 +86,28 @@ func (r *repeatLimiter) summarize(ctx context.Context) {
 }
 
 func newRepeatLimiter(next slog.Handler) *repeatLimiter {
-	return &repeatLimiter{next: next, shared: &repeatCounts{root: next, seen: make(map[repeatKey]int)}}
-}
-
-// Enabled implements slog.Handler.
-func (r *repeatLimiter) Enabled(ctx context.Context, level slog.Level) bool {
-	return r.next.Enabled(ctx, level)
+	return &repeatLimiter{Handler: next, shared: &repeatCounts{root: next, seen: make(map[repeatKey]int)}}
 }
 
 // Handle implements slog.Handler. It uses the record's time as the current time.
 func (r *repeatLimiter) Handle(ctx context.Context, record slog.Record) error {
-	if record.Level > slog.LevelDebug && !isAudit(record) {
+	if key, audit := keyOf(record); record.Level > slog.LevelDebug && !audit {
 		r.expire(record.Time)
-		if !r.shared.pass(keyOf(record)) {
+		if !r.shared.pass(key) {
 			return nil
 		}
 	}
-	return r.next.Handle(ctx, record)
+	return r.Handler.Handle(ctx, record)
 }
 
 // WithAttrs implements slog.Handler.
 func (r *repeatLimiter) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &repeatLimiter{r.next.WithAttrs(attrs), r.shared}
+	return &repeatLimiter{r.Handler.WithAttrs(attrs), r.shared}
 }
 
 // WithGroup implements slog.Handler.
 func (r *repeatLimiter) WithGroup(name string) slog.Handler {
-	return &repeatLimiter{r.next.WithGroup(name), r.shared}
+	return &repeatLimiter{r.Handler.WithGroup(name), r.shared}
 }
 
 // expire logs the counts of suppressed messages if the current window has ended.

@@ -38,7 +38,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	slots := slotstore.New(n.buckets, n.now)
 	dir := filepath.Join(cfg.Cluster.Dir, "buckets")
 	persister := slotstore.NewPersister(slots, slotstore.DiskConfig{
-		Dir: dir, FS: n.opts.Platform.Files(dir), Node: cfg.NodeName, Sync: cfg.Sync, Reserve: int64(cfg.DiskReserve), Log: n.log,
+		Dir: dir, FS: n.opts.Platform.Files(dir), Node: cfg.NodeName, Sync: cfg.Sync, Reserve: cfg.DiskReserve, Log: n.log,
 		Probed: n.opts.Platform.Files(cfg.Cluster.Dir), Now: n.opts.Platform.Now,
 		MayOpen: n.clock.Compared(), BeforeLoad: n.fitDateToFiles,
 	})
@@ -71,7 +71,7 @@ func (n *Node) openMember(ctx context.Context) (r role, err error) {
 	r.engine.LacksCopy = func(slot uint16) bool { return member.LacksCopy(slot) && !copies.Fills(slot) }
 	r.engine.Outdated = member.Outdated
 	r.engine.Preloader = memberBuckets{n.buckets, member}
-	r.engine.Forwarding = n.forwarding(member, n.fallback)
+	r.engine.Forwarding = n.forwarding(n.fallback)
 	r.engine.Forwarding.InHandover = member.Moves
 	r.engine.Forwarding.HasCopy = member.HasCopy
 	if cfg.Cluster.Redirect {

@@ -23,8 +23,7 @@ type clusterAdapter struct {
 	name string
 }
 
-// Nodes implements commands.Cluster. It returns the cluster's members, each with the number of
-// slots that it owns.
+// Nodes implements commands.Cluster.
 func (c clusterAdapter) Nodes() []commands.NodeInfo { return nodeInfos(c.Members(), c.slots) }
 
 // nodeInfos describes members. owned returns the number of slots of the member with an ID.
@@ -49,8 +48,7 @@ func stateOf(m cluster.Member) string {
 	return activity.StateAlive
 }
 
-// Change implements commands.Cluster. It applies a membership change, such as add, remove or drain,
-// to the named node and passes the result to done.
+// Change implements commands.Cluster.
 func (c clusterAdapter) Change(change commands.NodeChange, name string, done func(error)) {
 	switch change {
 	case commands.NodeAdd:
@@ -80,8 +78,7 @@ func (c clusterAdapter) slots(id string) int {
 	return c.Owned(id)
 }
 
-// Slots implements commands.Cluster. It returns the slot ranges and their owners. A standalone node
-// owns all slots.
+// Slots implements commands.Cluster. A standalone node owns all slots.
 func (c clusterAdapter) Slots() []commands.SlotRange {
 	if c.standalone() {
 		return []commands.SlotRange{{First: 0, Last: state.Slots - 1, Owner: c.name, Version: decide.StandaloneVersion}}
@@ -96,7 +93,7 @@ func slotRanges(all []cluster.SlotRange) (ranges []commands.SlotRange) {
 	return ranges
 }
 
-// Status implements commands.Cluster. It returns the fields of RL.CLUSTER.STATUS in display order.
+// Status implements commands.Cluster.
 func (c clusterAdapter) Status() []commands.Field {
 	fields := []commands.Field{{Name: "mode", Value: c.mode}}
 	for _, f := range c.Node.Status() {
@@ -134,20 +131,8 @@ func (o standaloneOwnership) Serve(slot uint16) (version uint64, ok bool) {
 // cluster has assigned to it.
 type clusterOwnership struct{ *cluster.Node }
 
-// Owner implements decide.Ownership. It returns the name of the member that owns slot.
+// Owner implements decide.Ownership.
 func (o clusterOwnership) Owner(slot uint16) string { return o.Node.Owner(slot).Name }
-
-// gatewayOwnership implements decide.Ownership for a gateway, which owns no slot.
-type gatewayOwnership struct{ *cluster.Gateway }
-
-// MayAnswer implements decide.Ownership. It returns false, because a gateway owns no slots.
-func (gatewayOwnership) MayAnswer() bool { return false }
-
-// Holds implements decide.Ownership. It returns false, because a gateway owns no slots.
-func (gatewayOwnership) Holds(uint16, uint64) bool { return false }
-
-// Owner implements decide.Ownership. It returns the name of the member that owns slot.
-func (o gatewayOwnership) Owner(slot uint16) string { return o.Gateway.Owner(slot).Name }
 
 // diskAdapter adapts a Persister to commands.Persistence.
 type diskAdapter struct {
@@ -156,7 +141,7 @@ type diskAdapter struct {
 	sync string // the value of --sync
 }
 
-// Saved implements commands.Persistence. It returns the statistics of journal and snapshot writes.
+// Saved implements commands.Persistence.
 func (d diskAdapter) Saved() commands.SaveInfo {
 	s := d.Stats()
 	info := commands.SaveInfo{

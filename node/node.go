@@ -67,7 +67,7 @@ func Start(ctx context.Context, cfg *config.Config, opts Options) (*Node, error)
 		stopRequested: stopping.Done(), requestStop: stop,
 		fatal: make(chan error, 1), assembled: make(chan struct{}), ready: make(chan struct{}), done: make(chan struct{}),
 	}
-	n.mistakes.Requests = func(route string) uint64 { return n.stats.replies.total(route) }
+	n.mistakes.Requests = func(route string) uint64 { return n.stats.repliesOn(route) }
 	err := n.open(ctx)
 	close(n.assembled)
 	if err != nil {
@@ -97,20 +97,25 @@ func (n *Node) WaitReady(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	// More than one channel may be closed by now. Prefer n.done to n.ready, and both to ctx.Done.
-	select {
-	case <-n.done:
+	switch {
+	case isClosed(n.done):
 		return cmp.Or(n.err, errStopped)
-	default:
-	}
-	select {
-	case <-n.ready:
+	case isClosed(n.ready):
 		return nil
-	default:
 	}
 	if why := n.loading(); why != nil {
 		return fmt.Errorf("%w: %w", ctx.Err(), why)
 	}
 	return ctx.Err()
+}
+
+func isClosed(signal <-chan struct{}) bool {
+	select {
+	case <-signal:
+		return true
+	default:
+		return false
+	}
 }
 
 // Stop begins an orderly shutdown, as the command SHUTDOWN does. It does not wait.

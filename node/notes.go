@@ -28,12 +28,15 @@ func (n *Node) loadNote(file string) uint64 {
 	return number
 }
 
-func (n *Node) saveNote(file string, number uint64) error {
+// saveNote logs warning if it fails.
+func (n *Node) saveNote(file string, number uint64, warning string) {
 	if n.member == nil {
-		return nil
+		return
 	}
 	text := n.member.Standing().Cluster + " " + strconv.FormatUint(number, 10)
-	return os.WriteFile(filepath.Join(n.cfg.Cluster.Dir, file), []byte(text), 0o600)
+	if err := os.WriteFile(filepath.Join(n.cfg.Cluster.Dir, file), []byte(text), 0o600); err != nil {
+		n.log.Warn(warning, "err", err)
+	}
 }
 
 const (
@@ -69,28 +72,16 @@ func (w *givenUpWatch) advance(total, past uint64, now int64) bool {
 // watchGivenUp keeps n.stats.givenUp current until ctx ends. The node must have joined its cluster.
 func (n *Node) watchGivenUp(ctx context.Context) {
 	w := &n.stats.givenUp
-	w.past.Store(n.loadGivenUp())
+	if past := n.loadNote(givenUpFile); past <= n.cluster.Risks().GivenUp { // 0 at worst repeats a finding
+		w.past.Store(past)
+	}
 	n.tasks.Go(func() {
 		for ctx.Err() == nil {
 			total := n.cluster.Risks().GivenUp
 			if total > w.past.Load() && w.advance(total, n.activity.Gather(ctx).GivenUpPast(), n.now()) {
-				n.saveGivenUp(w.past.Load())
+				n.saveNote(givenUpFile, w.past.Load(), "after a restart, the status may report counts that were given up long ago")
 			}
 			background.Sleep(ctx, givenUpEvery)
 		}
 	})
-}
-
-// loadGivenUp returns what saveGivenUp has saved for this cluster, or else 0, which at worst repeats a finding.
-func (n *Node) loadGivenUp() uint64 {
-	if past := n.loadNote(givenUpFile); past <= n.cluster.Risks().GivenUp {
-		return past
-	}
-	return 0
-}
-
-func (n *Node) saveGivenUp(past uint64) {
-	if err := n.saveNote(givenUpFile, past); err != nil {
-		n.log.Warn("after a restart, the status may report counts that were given up long ago", "err", err)
-	}
 }

@@ -82,7 +82,8 @@ func (n *Node) newProxyServers() error {
 	}
 	n.tokens = n.newVerifier()
 	c := httpapi.Config{
-		Engine: n.engine, Tokens: n.tokens, Ready: n.stats.Ready, Log: n.log, OnReply: n.stats.replies.add,
+		Engine: n.engine, Tokens: n.tokens, Ready: n.stats.Ready, Log: n.log,
+		OnReply:        func(route string, status int) { n.stats.replies.add(replyKind{route, status}) },
 		OnRefusal:      n.refusalsOf(&p.http),
 		OnMistake:      n.noteMistake,
 		CommandTimeout: func() time.Duration { return n.server.tuning.Load().CommandTimeout },

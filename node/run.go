@@ -40,7 +40,9 @@ func (n *Node) run() error {
 	}
 	listenerFailed := make(chan error, len(n.listeners.all())+len(n.proxies.ports()))
 	accept := sync.OnceFunc(func() {
-		n.listeners.serve(n.sockets, &n.tasks, listenerFailed)
+		for _, l := range n.listeners.all() {
+			n.tasks.Go(func() { listenerFailed <- n.sockets.Serve(l) })
+		}
 		n.proxies.serve(&n.tasks, listenerFailed)
 		n.stats.serving.Store(true)
 	})
@@ -137,8 +139,8 @@ func (n *Node) announceReady() {
 		"mode", n.cfg.Cluster.Mode(), "access", n.cfg.AccessMode(), "node", n.cfg.NodeName,
 	}
 	if n.persister != nil {
-		maxMemory := config.Bytes(n.buckets.Stats().MaxMemory) // reading cfg would race with CONFIG SET
-		attrs = append(attrs, "dir", n.cfg.Cluster.Dir, "max-memory", maxMemory.String())
+		maxMemory := n.buckets.Stats().MaxMemory // reading cfg would race with CONFIG SET
+		attrs = append(attrs, "dir", n.cfg.Cluster.Dir, "max-memory", config.FormatBytes(maxMemory))
 	}
 	n.log.Info("ready", append(attrs, "version", n.opts.Version)...)
 	close(n.ready)

@@ -14,11 +14,12 @@ import (
 
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/internal/base/system"
+	"github.com/rlserver/rlserver/node/config"
 	"github.com/rlserver/rlserver/resp"
 	"github.com/rlserver/rlserver/resp/server"
 )
 
-// serverAdapter adapts a Node to commands.Server and config.Tuner.
+// serverAdapter adapts a Node to commands.Server.
 type serverAdapter struct {
 	node  *Node
 	runID string
@@ -37,8 +38,7 @@ func newServerAdapter(n *Node) *serverAdapter {
 	return s
 }
 
-// Describe implements commands.Server. It returns the server's identity and statistics for INFO.
-// The PID and the heap, RSS and CPU figures are those of the whole process.
+// Describe implements commands.Server. The PID and the heap, RSS and CPU figures are those of the whole process.
 func (s *serverAdapter) Describe() commands.ServerInfo {
 	sockets, buckets := s.node.sockets.Stats(), s.node.buckets.Stats()
 	user, system := system.CPUSeconds()
@@ -64,43 +64,30 @@ func (s *serverAdapter) Describe() commands.ServerInfo {
 	}
 }
 
-// Clients implements commands.Server. It describes the server's client connections.
+// Clients implements commands.Server.
 func (s *serverAdapter) Clients() []resp.ClientInfo { return s.node.sockets.Clients() }
 
-// Kill implements commands.Server. It closes the client connections for which match is true, and
-// returns their number.
+// Kill implements commands.Server.
 func (s *serverAdapter) Kill(match func(resp.ClientInfo) bool) int { return s.node.sockets.Kill(match) }
 
-// Shutdown implements commands.Server. It begins a graceful stop of this node.
+// Shutdown implements commands.Server.
 func (s *serverAdapter) Shutdown() { s.node.Stop() }
 
-// Settings implements commands.Server. It returns the settings for CONFIG GET, without secrets.
+// Settings implements commands.Server.
 func (s *serverAdapter) Settings() []commands.Setting {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.node.cfg.Settings(s.node.Addr())
 }
 
-// Set implements commands.Server. It changes a setting for CONFIG SET. known is false if the
-// setting does not exist or cannot change at run time.
+// Set implements commands.Server.
 func (s *serverAdapter) Set(name, value string) (known bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.node.cfg.Tune(name, value, s)
+	return s.node.cfg.Tune(name, value, config.Tuner{Buckets: s.node.buckets, SetTuning: s.setTuning})
 }
 
-// SetMaxMemory implements config.Tuner.
-func (s *serverAdapter) SetMaxMemory(bytes int64) { s.node.buckets.SetMaxMemory(bytes) }
-
-// SetSweepIdle implements config.Tuner. It sets how long a full bucket must be idle before it is
-// deleted.
-func (s *serverAdapter) SetSweepIdle(idle time.Duration) error {
-	return s.node.buckets.SetSweepIdle(idle)
-}
-
-// SetTuning implements config.Tuner. It applies new connection settings, such as the maximum number
-// of clients.
-func (s *serverAdapter) SetTuning(tuning server.Tuning) error {
+func (s *serverAdapter) setTuning(tuning server.Tuning) error {
 	if err := s.node.sockets.Tune(tuning); err != nil {
 		return err
 	}
@@ -132,12 +119,10 @@ func runtimeBytes(name string) int64 {
 // rssBytes returns the resident memory of the process. Without /proc, it returns the
 // memory that the Go runtime has mapped.
 func rssBytes() int64 {
-	status, err := os.ReadFile("/proc/self/statm")
-	if err == nil {
-		if fields := strings.Fields(string(status)); len(fields) > 1 {
-			if pages, err := strconv.ParseInt(fields[1], 10, 64); err == nil {
-				return pages * int64(os.Getpagesize())
-			}
+	status, _ := os.ReadFile("/proc/self/statm")
+	if fields := strings.Fields(string(status)); len(fields) > 1 {
+		if pages, err := strconv.ParseInt(fields[1], 10, 64); err == nil {
+			return pages * int64(os.Getpagesize())
 		}
 	}
 	return runtimeBytes("/memory/classes/total:bytes")

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,8 +28,8 @@ type nodeStats struct {
 	node *Node
 
 	latency         admin.Latency // how long decisions take
-	refused, closed reasonCounts
-	replies         replyCounts
+	refused, closed counter[server.Reason]
+	replies         counter[replyKind]
 	givenUp         givenUpWatch
 	lastBackup      atomic.Uint64 // see ops.Core.LastBackup
 	acceptErrors    atomic.Uint64
@@ -48,9 +48,13 @@ var _ admin.Node = (*nodeStats)(nil)
 
 func newNodeStats(n *Node) *nodeStats {
 	ns := &nodeStats{node: n}
-	ns.refused.init(server.ReasonClients, server.ReasonPerAddr, server.ReasonShutdown)
-	ns.closed.init(server.ReasonPeer, server.ReasonQuit, server.ReasonProtocol, server.ReasonStranger, server.ReasonPanic, server.ReasonIdle,
-		server.ReasonCommand, server.ReasonWrite, server.ReasonHandshake, server.ReasonKilled, server.ReasonShutdown)
+	// The metrics show 0 for these reasons before they first occur.
+	ns.refused.n = map[server.Reason]uint64{server.ReasonClients: 0, server.ReasonPerAddr: 0, server.ReasonShutdown: 0}
+	ns.closed.n = map[server.Reason]uint64{
+		server.ReasonPeer: 0, server.ReasonQuit: 0, server.ReasonProtocol: 0, server.ReasonStranger: 0,
+		server.ReasonPanic: 0, server.ReasonIdle: 0, server.ReasonCommand: 0, server.ReasonWrite: 0,
+		server.ReasonHandshake: 0, server.ReasonKilled: 0, server.ReasonShutdown: 0,
+	}
 	return ns
 }
 
@@ -66,7 +70,7 @@ func (ns *nodeStats) Snapshot() admin.Snapshot {
 		Remembered: engine.CachedDenials,
 
 		Clients: info.Clients, MaxClients: info.MaxClients,
-		Accepted: uint64(info.Accepted), Refused: ns.refused.counts(), Closed: ns.closed.counts(),
+		Accepted: uint64(info.Accepted), Refused: byReason(ns.refused.read()), Closed: byReason(ns.closed.read()),
 		AcceptErrors: ns.acceptErrors.Load(), Panics: ns.panics.Load(), AuthFailures: ns.authFailures.Load(),
 		HandshakeFailures: []admin.Count{{Name: "http", N: ns.httpHandshakes.Load()}, {Name: "redis", N: ns.redisHandshakes.Load()}},
 		CertificatesEnd:   certificateExpiries(ns.node.cfg),
@@ -189,37 +193,6 @@ func (ns *nodeStats) swept(begun, ended int64) {
 	ns.node.dispatcher.Took(event, begun, ended-begun)
 }
 
-// reasonCounts counts connections by the reason for refusing or closing them.
-type reasonCounts struct {
-	mu sync.Mutex
-	n  map[server.Reason]uint64
-}
-
-// init registers reasons, so that their metrics show 0 before they first occur.
-func (c *reasonCounts) init(reasons ...server.Reason) {
-	c.n = make(map[server.Reason]uint64, len(reasons))
-	for _, r := range reasons {
-		c.n[r] = 0
-	}
-}
-
-func (c *reasonCounts) add(why server.Reason) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.n[why]++
-}
-
-func (c *reasonCounts) counts() []admin.Count {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	counts := make([]admin.Count, 0, len(c.n))
-	for why, n := range c.n {
-		counts = append(counts, admin.Count{Name: string(why), N: n})
-	}
-	slices.SortFunc(counts, func(a, b admin.Count) int { return strings.Compare(a.Name, b.Name) })
-	return counts
-}
-
 // addProxyStats adds the counters of --http-addr and --grpc-addr to s.
 func (ns *nodeStats) addProxyStats(s *admin.Snapshot) {
 	proxies := &ns.node.proxies
@@ -228,7 +201,9 @@ func (ns *nodeStats) addProxyStats(s *admin.Snapshot) {
 		s.Proxies.Abandoned = append(s.Proxies.Abandoned, admin.Count{Name: port.flag(), N: port.intake.Abandoned()})
 		s.HandshakeFailures = append(s.HandshakeFailures, admin.Count{Name: port.flag(), N: port.handshakeFailures.Load()})
 	}
-	s.Proxies.Replies = ns.replies.counts()
+	for kind, n := range ns.replies.read() {
+		s.Proxies.Replies = append(s.Proxies.Replies, admin.ReplyCount{Route: kind.route, Status: kind.status, N: n})
+	}
 	if proxies.envoy != nil {
 		for _, c := range proxies.envoy.Answers() {
 			s.Proxies.Envoy = append(s.Proxies.Envoy, admin.EnvoyCount(c))
@@ -244,43 +219,49 @@ func (n *Node) timedOutRequests() (sum uint64) {
 	return sum
 }
 
-// replyCounts counts HTTP and gRPC replies. The zero value is ready to use.
-type replyCounts struct {
+// counter counts events by their kind. The zero value is ready, and safe for concurrent use.
+type counter[K comparable] struct {
 	mu sync.Mutex
-	n  map[replyKind]uint64
+	n  map[K]uint64
 }
 
+func (c *counter[K]) add(kind K) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.n == nil {
+		c.n = map[K]uint64{}
+	}
+	c.n[kind]++
+}
+
+func (c *counter[K]) read() map[K]uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.n)
+}
+
+// byReason lists counts of connections, sorted by the reason for refusing or closing them.
+func byReason(n map[server.Reason]uint64) (counts []admin.Count) {
+	for _, why := range slices.Sorted(maps.Keys(n)) {
+		counts = append(counts, admin.Count{Name: string(why), N: n[why]})
+	}
+	return counts
+}
+
+// replyKind is a kind of HTTP or gRPC reply.
 type replyKind struct {
 	route  string
 	status int
 }
 
-func (c *replyCounts) add(route string, status int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.n == nil {
-		c.n = map[replyKind]uint64{}
-	}
-	c.n[replyKind{route, status}]++
-}
-
-// total returns the number of a route's replies.
-func (c *replyCounts) total(route string) (sum uint64) {
-	for _, count := range c.counts() {
-		if count.Route == route {
-			sum += count.N
+// repliesOn returns the number of a route's replies.
+func (ns *nodeStats) repliesOn(route string) (sum uint64) {
+	for kind, n := range ns.replies.read() {
+		if kind.route == route {
+			sum += n
 		}
 	}
 	return sum
-}
-
-func (c *replyCounts) counts() (all []admin.ReplyCount) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for kind, n := range c.n {
-		all = append(all, admin.ReplyCount{Route: kind.route, Status: kind.status, N: n})
-	}
-	return all
 }
 
 // clusterSnapshot describes a member's cluster for the admin server.
@@ -292,7 +273,9 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 	}
 	for _, m := range n.Members() {
 		member := adminMember(m, n.Owned(m.ID))
-		member.This, member.Lease = m.ID == n.ID(), leaseInfo(n.LeaseOf(m.ID), m.Alive)
+		lease := n.LeaseOf(m.ID)
+		member.This = m.ID == n.ID()
+		member.Lease = admin.Lease{Known: m.Alive, Held: lease.Held, Sole: lease.Sole, Least: lease.Least.Seconds()}
 		c.Leads = c.Leads || member.This && m.Leads
 		c.Members = append(c.Members, member)
 	}
@@ -331,10 +314,6 @@ func adminMember(m cluster.Member, slots int) admin.Member {
 		Name: cmp.Or(m.Name, m.ID), Addr: m.Addr, Leads: m.Leads, Votes: m.Votes,
 		Alive: m.Alive, Late: m.Late, Slow: m.Slow, Drains: m.Draining(), Slots: int64(slots),
 	}
-}
-
-func leaseInfo(l cluster.LeaseInfo, known bool) admin.Lease {
-	return admin.Lease{Known: known, Held: l.Held, Sole: l.Sole, Least: l.Least.Seconds()}
 }
 
 func adminSlotRanges(all []cluster.SlotRange) (ranges []admin.SlotRange) {

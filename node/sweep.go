@@ -72,17 +72,7 @@ func (n *Node) followPlans() {
 }
 
 // knowsPolicies reports whether the node has registered as a member. Its policies are outdated while the Raft log is replayed.
-func (n *Node) knowsPolicies() bool {
-	if n.member == nil {
-		return false
-	}
-	select {
-	case <-n.member.Registered():
-		return true
-	default:
-		return false
-	}
-}
+func (n *Node) knowsPolicies() bool { return n.member != nil && isClosed(n.member.Registered()) }
 
 // evictionLog warns in the server log that buckets were deleted because memory is full: at once the
 // first time, then at most once a minute. It is not safe for concurrent use.
@@ -100,9 +90,8 @@ func (e *evictionLog) report(now int64, s state.Stats) {
 	}
 	customers := s.EvictedCustomers - e.logged.EvictedCustomers
 	e.loggedAt, e.logged = now, s
-	maxMemory := config.Bytes(s.MaxMemory)
 	e.log.Warn("memory is full: keys were evicted", "full", full, "used", used, "copies", copies, "no-room", noRoom,
-		"customers", customers, "max-memory", maxMemory.String())
+		"customers", customers, "max-memory", config.FormatBytes(s.MaxMemory))
 }
 
 const (

@@ -50,9 +50,9 @@ type Config struct {
 	Cluster Cluster
 
 	Sync        snapshot.SyncPolicy
-	DiskReserve Bytes
+	DiskReserve int64
 
-	MaxMemory Bytes
+	MaxMemory int64
 	SweepIdle time.Duration
 	MaxKey    int
 	maxLog    int64
@@ -66,11 +66,11 @@ type Config struct {
 	DrainTimeout      time.Duration
 	ShutdownDelay     time.Duration
 	maxArgs           int
-	maxBulk           Bytes
-	maxQuery          Bytes
-	maxOutput         Bytes
+	maxBulk           int64
+	maxQuery          int64
+	maxOutput         int64
 	maxBatch          int
-	loops             loopsValue
+	loops             int
 	HugePages         bool
 
 	LogFormat string
@@ -179,7 +179,7 @@ func (c *Config) Server(now func() int64) server.Config {
 	sc.Limits.MaxQuery = int(c.maxQuery)
 	sc.Limits.MaxOutput = int(c.maxOutput)
 	sc.Limits.MaxBatch = c.maxBatch
-	sc.Loops = c.loops.count(c.Sync)
+	sc.Loops = c.eventLoops()
 	sc.Tuning = c.Tuning()
 	sc.HandshakeTimeout = c.HandshakeTimeout
 	return sc
@@ -203,7 +203,7 @@ func (c *Config) Bounds() limit.Bounds { return limit.Bounds{MaxLog: c.maxLog} }
 func (c *Config) AdminHosts() []string { return splitList(c.adminHost) }
 
 // SyncName returns --sync in the syntax of the flag.
-func (c *Config) SyncName() string { return (*syncValue)(&c.Sync).String() }
+func (c *Config) SyncName() string { return formatSync(c.Sync) }
 
 // Shared returns the values of the flags that should agree with those of the other nodes, by name. rlserver status
 // compares them. The values go to other nodes, so none may be a secret. They are read without a lock, so none may

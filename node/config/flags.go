@@ -18,9 +18,9 @@ func (c *Config) flags() *pflag.FlagSet {
 	limits, sockets := resp.DefaultLimits(), server.DefaultConfig()
 	c.MaxMemory = 1 << 30
 	c.DiskReserve = snapshot.DefaultReserve
-	c.maxBulk = Bytes(limits.MaxBulk)
-	c.maxQuery = Bytes(limits.MaxQuery)
-	c.maxOutput = Bytes(limits.MaxOutput)
+	c.maxBulk = int64(limits.MaxBulk)
+	c.maxQuery = int64(limits.MaxQuery)
+	c.maxOutput = int64(limits.MaxOutput)
 	c.HandshakeTimeout = sockets.HandshakeTimeout
 	c.idleTimeout = sockets.IdleTimeout
 	c.commandTimeout = sockets.CommandTimeout
@@ -69,21 +69,22 @@ func (c *Config) flags() *pflag.FlagSet {
 	fs.StringVar(&c.tlsKey, "tls-key", "", "PEM `file` with the private key of --tls-cert")
 	fs.StringVar(&c.tlsCA, "tls-ca", "",
 		"PEM `file` with certificate authorities. Callers must then show a certificate signed by one of them")
-	fs.Var((*Duration)(&c.HandshakeTimeout), "handshake-timeout", "`time` limit for a caller's TLS handshake")
+	fs.Var(Duration(&c.HandshakeTimeout), "handshake-timeout", "`time` limit for a caller's TLS handshake")
 
 	c.Cluster.flags(fs)
 
-	fs.Var((*syncValue)(&c.Sync), "sync", "`when` the node flushes changed buckets to disk. A duration such as "+
-		"1s sets the longest delay. always flushes before each reply. off lets the operating system choose")
-	fs.Var(&c.DiskReserve, "disk-reserve",
+	fs.Var(value[snapshot.SyncPolicy]{&c.Sync, "when", parseSync, formatSync}, "sync",
+		"`when` the node flushes changed buckets to disk. A duration such as 1s sets the longest delay. "+
+			"always flushes before each reply. off lets the operating system choose")
+	fs.Var(sizeValue(&c.DiskReserve), "disk-reserve",
 		"`bytes` of disk space kept for saving policies. With less free space, the node stops saving buckets")
 
-	fs.Var(&c.MaxMemory, "max-memory", "maximum `bytes` of memory for buckets. When this memory is full, the "+
+	fs.Var(sizeValue(&c.MaxMemory), "max-memory", "maximum `bytes` of memory for buckets. When this memory is full, the "+
 		"node evicts buckets")
 	BoolVar(fs, &c.HugePages, "huge-pages",
 		"use 2 MB memory pages on Linux. This can save CPU time with many buckets, but some virtual machines "+
 			"then delay occasional replies")
-	fs.Var((*Duration)(&c.SweepIdle), "sweep-idle", "`time` after which an unused bucket is deleted, if its "+
+	fs.Var(Duration(&c.SweepIdle), "sweep-idle", "`time` after which an unused bucket is deleted, if its "+
 		"count is zero")
 	IntVar(fs, &c.MaxKey, "max-key", commands.DefaultMaxKey, "maximum key length in `bytes`")
 	IntVar(fs, &c.maxLog, "max-log", limit.DefaultBounds().MaxLog,
@@ -95,28 +96,28 @@ func (c *Config) flags() *pflag.FlagSet {
 			"system allows too few open files")
 	IntVar(fs, &c.maxClientsPerAddr, "max-clients-per-addr", sockets.MaxClientsPerAddr,
 		"maximum `number` of connections that one IP address may have open without logging in; 0 means unlimited")
-	fs.Var((*Duration)(&c.idleTimeout), "idle-timeout", "`time` after which an idle Redis connection without subscriptions is closed; 0 means never")
-	fs.Var((*Duration)(&c.commandTimeout), "command-timeout", "`time` limit for a caller to finish sending a "+
+	fs.Var(Duration(&c.idleTimeout), "idle-timeout", "`time` after which an idle Redis connection without subscriptions is closed; 0 means never")
+	fs.Var(Duration(&c.commandTimeout), "command-timeout", "`time` limit for a caller to finish sending a "+
 		"command or request")
-	fs.Var((*Duration)(&c.writeTimeout), "write-timeout", "`time` limit for a caller to read its replies")
-	fs.Var((*Duration)(&c.GRPCMaxAge), "grpc-max-connection-age",
+	fs.Var(Duration(&c.writeTimeout), "write-timeout", "`time` limit for a caller to read its replies")
+	fs.Var(Duration(&c.GRPCMaxAge), "grpc-max-connection-age",
 		"`time` after which the node asks a gRPC caller to reconnect, so that callers spread to newly added "+
 			"nodes; 0 means "+
 			"never")
-	fs.Var((*Duration)(&c.DrainTimeout), "drain-timeout",
+	fs.Var(Duration(&c.DrainTimeout), "drain-timeout",
 		"`time` that a node gets after SIGTERM to finish commands and move its slots away")
-	fs.Var((*Duration)(&c.ShutdownDelay), "shutdown-delay", "`time` to keep serving after SIGTERM while /readyz "+
+	fs.Var(Duration(&c.ShutdownDelay), "shutdown-delay", "`time` to keep serving after SIGTERM while /readyz "+
 		"returns 503, so that load balancers can react")
 	IntVar(fs, &c.maxArgs, "max-args", limits.MaxArgs, "maximum `number` of arguments per command")
-	fs.Var(&c.maxBulk, "max-bulk", "maximum argument length in `bytes`")
-	fs.Var(&c.maxQuery, "max-query", "maximum `bytes` of one Redis command or transaction")
-	fs.Var(&c.maxOutput, "max-output",
+	fs.Var(sizeValue(&c.maxBulk), "max-bulk", "maximum argument length in `bytes`")
+	fs.Var(sizeValue(&c.maxQuery), "max-query", "maximum `bytes` of one Redis command or transaction")
+	fs.Var(sizeValue(&c.maxOutput), "max-output",
 		"`bytes` of replies that the node collects for one connection before it must send them")
 	IntVar(fs, &c.maxBatch, "max-batch", limits.MaxBatch, "`number` of replies that the node collects for one "+
 		"connection before it must send them")
 
 	// Where this flag has no effect, connections are served as with 0.
-	fs.Var(&c.loops, "loops",
+	fs.Var(value[int]{&c.loops, "number", parseLoops, formatLoops}, "loops",
 		"`number` of threads that serve Redis connections. auto starts one for every two usable cores. 0 gives "+
 			"each connection its own goroutine. The setting does not apply to TLS connections. It has no effect "+
 			"at all outside Linux, or if you set --sync=always")
@@ -155,7 +156,7 @@ func (c *Cluster) flags(fs *pflag.FlagSet) {
 	BoolVar(fs, &c.AutoReplace, "auto-replace",
 		// With this flag, a node that --peers omits waits for the cluster, instead of failing.
 		"if this node starts without saved data, let it replace the stopped node with the same --node-name")
-	fs.Var((*Duration)(&c.AutoRemove), "auto-remove",
+	fs.Var(Duration(&c.AutoRemove), "auto-remove",
 		"`time` for which a node must be down before the leader removes it; 0 means never. The leader removes no "+
 			"voter, and no node that owns slots")
 	c.AutoDrain = true

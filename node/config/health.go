@@ -31,7 +31,7 @@ func NewHealth(fs *pflag.FlagSet, server *Config) *Health {
 	h := &Health{server: server, Timeout: 2 * time.Second}
 	BoolVar(fs, &h.ready, "ready",
 		"check that the server takes requests (/readyz); without it, only check that the server does not hang (/healthz)")
-	fs.Var((*Duration)(&h.Timeout), "timeout", "maximum `time` to wait for the response")
+	fs.Var(Duration(&h.Timeout), "timeout", "maximum `time` to wait for the response")
 	fs.StringVar(&h.client.cert, "cert", "", "`file` with a client certificate, for a server with --tls-ca (default: --tls-cert)")
 	fs.StringVar(&h.client.key, "key", "", "`file` with the private key of --cert (default: --tls-key)")
 	BoolVar(fs, &h.CertOptional, "cert-optional",

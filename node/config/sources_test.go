@@ -30,7 +30,7 @@ func TestPrecedence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := []any{cfg.MaxMemory.String(), cfg.MaxKey, cfg.maxLog, cfg.SweepIdle, cfg.AdminAddr, cfg.Addr, cfg.TLSAddr}
+	got := []any{FormatBytes(cfg.MaxMemory), cfg.MaxKey, cfg.maxLog, cfg.SweepIdle, cfg.AdminAddr, cfg.Addr, cfg.TLSAddr}
 	want := []any{"4mb", 4, int64(3), 2 * time.Second, "127.0.0.1:8379", "127.0.0.1:7379", ""}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

@@ -39,29 +39,27 @@ var errNoCertificate = errors.New("no certificate in PEM form")
 // for client certificates.
 func newListenerCert(certFile, keyFile, caFile string) (*reloadableCert[tls.Config], error) {
 	c := &reloadableCert[tls.Config]{certFile: certFile, keyFile: keyFile, caFile: caFile}
-	c.build = func(files pemFiles) (*tls.Config, error) { return listenerConfig(c, files) }
-	_, err := c.Reload()
-	return c, err
-}
-
-func listenerConfig(c *reloadableCert[tls.Config], files pemFiles) (*tls.Config, error) {
-	pair, err := tls.X509KeyPair(files.cert, files.key)
-	if err != nil {
-		return nil, fmt.Errorf("certificate %s, key %s: %w", c.certFile, c.keyFile, err)
-	}
-	config := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}}
-	if c.caFile == "" {
+	c.build = func(files pemFiles) (*tls.Config, error) {
+		pair, err := tls.X509KeyPair(files.cert, files.key)
+		if err != nil {
+			return nil, fmt.Errorf("certificate %s, key %s: %w", certFile, keyFile, err)
+		}
+		config := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}}
+		if caFile == "" {
+			return config, nil
+		}
+		config.ClientCAs = x509.NewCertPool()
+		if !config.ClientCAs.AppendCertsFromPEM(files.ca) {
+			return nil, fmt.Errorf("authority %s: %w", caFile, errNoCertificate)
+		}
+		config.ClientAuth = tls.RequireAndVerifyClientCert
+		// Disable TLS session resumption, because a resumed session could rely on a client certificate
+		// whose CA has since been replaced.
+		config.SessionTicketsDisabled = true
 		return config, nil
 	}
-	config.ClientCAs = x509.NewCertPool()
-	if !config.ClientCAs.AppendCertsFromPEM(files.ca) {
-		return nil, fmt.Errorf("authority %s: %w", c.caFile, errNoCertificate)
-	}
-	config.ClientAuth = tls.RequireAndVerifyClientCert
-	// Disable TLS session resumption, because a resumed session could rely on a client certificate
-	// whose CA has since been replaced.
-	config.SessionTicketsDisabled = true
-	return config, nil
+	_, err := c.Reload()
+	return c, err
 }
 
 // TLSFlags holds --ca, --cert and --key of the subcommands that connect to a server.

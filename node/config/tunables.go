@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
@@ -15,13 +16,13 @@ import (
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/base/system"
 	"github.com/rlserver/rlserver/resp/server"
+	"github.com/rlserver/rlserver/state"
 )
 
-// Tuner applies changed settings to a running node.
-type Tuner interface {
-	SetMaxMemory(bytes int64)
-	SetSweepIdle(idle time.Duration) error
-	SetTuning(tuning server.Tuning) error
+// Tuner has the parts of a running node that take changed settings.
+type Tuner struct {
+	Buckets   *state.Store
+	SetTuning func(server.Tuning) error
 }
 
 // tunable is a setting that CONFIG SET can change, under the name of its flag and
@@ -57,17 +58,18 @@ func tunables() []tunable {
 }
 
 func (c *Config) tuneMemory(to Tuner) error {
-	to.SetMaxMemory(int64(c.MaxMemory))
+	to.Buckets.SetMaxMemory(c.MaxMemory)
 	return nil
 }
 
-func (c *Config) tuneSweep(to Tuner) error { return to.SetSweepIdle(c.SweepIdle) }
+func (c *Config) tuneSweep(to Tuner) error { return to.Buckets.SetSweepIdle(c.SweepIdle) }
 
 func (c *Config) tuneSockets(to Tuner) error { return to.SetTuning(c.Tuning()) }
 
 func (c *Config) tuneClients(to Tuner) error {
-	if err := c.checkFileLimit(); err != nil {
-		return err
+	if files := system.FileLimit(); clientLimit(files) < c.maxClients {
+		return fmt.Errorf("at most %d clients can be served with an open file limit of %d, got %d",
+			clientLimit(files), files, c.maxClients)
 	}
 	return c.tuneSockets(to)
 }
@@ -102,10 +104,8 @@ func (c *Config) Tune(name, value string, to Tuner) (known bool, err error) {
 			return true, c.tune(&t, value, to)
 		}
 	}
-	for _, s := range c.Settings("") {
-		if s.Name == name {
-			return true, errImmutable
-		}
+	if slices.ContainsFunc(c.Settings(""), func(s commands.Setting) bool { return s.Name == name }) {
+		return true, errImmutable
 	}
 	return false, nil
 }
@@ -133,7 +133,7 @@ func (c *Config) Settings(addr string) []commands.Setting {
 	all := []commands.Setting{
 		{Name: "save", Value: ""},
 		{Name: "appendonly", Value: "yes"},
-		{Name: "appendfsync", Value: syncValue(c.Sync).redis()},
+		{Name: "appendfsync", Value: syncToRedis(c.Sync)},
 		{Name: "databases", Value: "1"},
 		{Name: "maxmemory-policy", Value: "forgets-least"},
 		{Name: "replica-read-only", Value: "yes"},
@@ -182,11 +182,11 @@ func numberFromRedis(lo, hi int64, unit string) func(string) (string, error) {
 }
 
 func bytesToRedis(text string) string {
-	var size Bytes
-	if size.Set(text) != nil {
+	size, err := input.Bytes(text)
+	if err != nil {
 		return text
 	}
-	return strconv.FormatInt(int64(size), 10)
+	return strconv.FormatInt(size, 10)
 }
 
 // secondsToRedis converts a duration such as "1500ms" to whole seconds, for CONFIG GET timeout. It
@@ -212,13 +212,4 @@ func (c *Config) warnOfFileLimit(log *slog.Logger) {
 		log.Warn("the open file limit allows fewer clients than --max-clients",
 			"max-clients", c.maxClients, "let-in", clientLimit(files), "files", files, "remedy", "raise ulimit -n, or LimitNOFILE= in systemd")
 	}
-}
-
-// checkFileLimit returns an error if the open file limit allows fewer clients than --max-clients.
-func (c *Config) checkFileLimit() error {
-	if files := system.FileLimit(); clientLimit(files) < c.maxClients {
-		return fmt.Errorf("at most %d clients can be served with an open file limit of %d, got %d",
-			clientLimit(files), files, c.maxClients)
-	}
-	return nil
 }

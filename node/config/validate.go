@@ -30,7 +30,7 @@ func (c *Config) validate() error {
 }
 
 // MinMemory is the minimum of --max-memory.
-const MinMemory Bytes = 1 << 20
+const MinMemory = 1 << 20
 
 // minTimeout is the smallest nonzero --idle-timeout, --command-timeout or --write-timeout. Without
 // a minimum, a typo such as 1ms for 1m would lock out all clients, including the operator.
@@ -39,7 +39,7 @@ const minTimeout = 100 * time.Millisecond
 func (c *Config) checkBounds() (errs []error) {
 	bad := func(format string, a ...any) { errs = append(errs, fmt.Errorf(format, a...)) }
 	if c.MaxMemory < MinMemory {
-		bad("--max-memory must be at least 1mb, got %s", c.MaxMemory.String())
+		bad("--max-memory must be at least 1mb, got %s", FormatBytes(c.MaxMemory))
 	}
 	if c.SweepIdle < 0 {
 		bad("--sweep-idle must not be negative, got %s", c.SweepIdle)
@@ -193,12 +193,9 @@ func (c *Config) checkTLS() (errs []error) {
 		bad("TLS (%s) needs --tls-cert and --tls-key", strings.Join(users, ", "))
 		return errs
 	}
-	certs, err := newListenerCert(c.tlsCert, c.tlsKey, c.tlsCA)
-	if err != nil {
-		return append(errs, err)
-	}
-	c.certs = certs
-	return errs
+	var err error
+	c.certs, err = newListenerCert(c.tlsCert, c.tlsKey, c.tlsCA)
+	return append(errs, err)
 }
 
 // splitList returns the non-empty items of a comma-separated list.

@@ -14,39 +14,53 @@ import (
 	"github.com/rlserver/rlserver/snapshot"
 )
 
-// Bytes is a flag value for a size in Redis' syntax: 100, 64kb, 1mb, 2gb. 1k is 1000.
-type Bytes int64
+// value is a flag that is stored in a variable. A text that parse refuses changes nothing.
+type value[T any] struct {
+	to     *T
+	kind   string
+	parse  func(string) (T, error)
+	format func(T) string
+}
 
-func (b *Bytes) String() string {
+func (v value[T]) String() string { return v.format(*v.to) }
+
+// Type implements pflag.Value.
+func (v value[T]) Type() string { return v.kind }
+
+// Set implements pflag.Value.
+func (v value[T]) Set(text string) error {
+	parsed, err := v.parse(text)
+	if err == nil {
+		*v.to = parsed
+	}
+	return err
+}
+
+// sizeValue is a flag value for bytes in Redis' syntax: 100, 64kb, 1mb, 2gb. 1k is 1000.
+func sizeValue(bytes *int64) pflag.Value {
+	return value[int64]{bytes, "bytes", input.Bytes, FormatBytes}
+}
+
+// FormatBytes writes a size as a flag takes it.
+func FormatBytes(n int64) string {
 	for _, u := range []struct {
 		name  string
 		bytes int64
 	}{{"gb", 1 << 30}, {"mb", 1 << 20}, {"kb", 1 << 10}} {
-		if n := int64(*b); n != 0 && n%u.bytes == 0 {
+		if n != 0 && n%u.bytes == 0 {
 			return strconv.FormatInt(n/u.bytes, 10) + u.name
 		}
 	}
-	return strconv.FormatInt(int64(*b), 10)
+	return strconv.FormatInt(n, 10)
 }
 
-// Type implements pflag.Value.
-func (b *Bytes) Type() string { return "bytes" }
-
-// Set implements pflag.Value.
-func (b *Bytes) Set(text string) error {
-	n, err := input.Bytes(text)
-	if err != nil {
-		return err
-	}
-	*b = Bytes(n)
-	return nil
+// Duration returns a flag value for a time span such as 1500ms or 5m; see input.Duration.
+func Duration(span *time.Duration) pflag.Value {
+	return value[time.Duration]{span, "time", input.Duration, formatDuration}
 }
 
-// Duration is a flag value for a time span such as 1500ms or 5m; see input.Duration.
-type Duration time.Duration
-
-func (d *Duration) String() string {
-	text := time.Duration(*d).String()
+func formatDuration(span time.Duration) string {
+	text := span.String()
 	for _, nothing := range []string{"m0s", "h0m"} {
 		if strings.HasSuffix(text, nothing) {
 			text = text[:len(text)-len("0s")]
@@ -55,151 +69,90 @@ func (d *Duration) String() string {
 	return text
 }
 
-// Type implements pflag.Value.
-func (d *Duration) Type() string { return "time" }
-
-// Set implements pflag.Value.
-func (d *Duration) Set(text string) error {
-	span, err := input.Duration(text)
-	if err != nil {
-		return err
-	}
-	*d = Duration(span)
-	return nil
-}
-
-// intValue is a flag value for a whole number such as 1000, 1_000 or 1e3; see input.Int.
-type intValue[T int | int64] struct{ n *T }
-
-// IntVar declares an integer flag that is stored in *n and defaults to value. The flag accepts
+// IntVar declares an integer flag that is stored in *n and defaults to initial. The flag accepts
 // forms such as 1000, 1_000 and 1e3; see input.Int.
-func IntVar[T int | int64](fs *pflag.FlagSet, n *T, name string, value T, usage string) {
-	*n = value
-	fs.Var(intValue[T]{n}, name, usage)
-}
-
-func (v intValue[T]) String() string { return strconv.FormatInt(int64(*v.n), 10) }
-
-// Type implements pflag.Value.
-func (v intValue[T]) Type() string { return "number" }
-
-// Set implements pflag.Value.
-func (v intValue[T]) Set(text string) error {
-	n, err := input.Int(text)
-	if err != nil || int64(T(n)) != n {
-		return errors.New("want a whole number")
+func IntVar[T int | int64](fs *pflag.FlagSet, n *T, name string, initial T, usage string) {
+	*n = initial
+	parse := func(text string) (T, error) {
+		n, err := input.Int(text)
+		if err != nil || int64(T(n)) != n {
+			return 0, errors.New("want a whole number")
+		}
+		return T(n), nil
 	}
-	*v.n = T(n)
-	return nil
+	fs.Var(value[T]{n, "number", parse, func(n T) string { return strconv.FormatInt(int64(n), 10) }}, name, usage)
 }
 
-// boolValue is a boolean flag value that also accepts words such as yes and off; see input.Bool.
-type boolValue bool
-
-// BoolVar declares a boolean flag that is stored in *on. Without a value, the flag means true.
+// BoolVar declares a boolean flag that is stored in *on. Without a value, the flag means true. It also accepts
+// words such as yes and off; see input.Bool.
 func BoolVar(fs *pflag.FlagSet, on *bool, name, usage string) {
-	fs.VarPF((*boolValue)(on), name, "", usage).NoOptDefVal = "true"
-}
-
-func (b *boolValue) String() string { return strconv.FormatBool(bool(*b)) }
-
-// Type implements pflag.Value.
-func (b *boolValue) Type() string { return "bool" }
-
-// Set implements pflag.Value.
-func (b *boolValue) Set(text string) error {
-	value, err := input.Bool(text)
-	if err == nil {
-		*b = boolValue(value)
-	}
-	return err
+	fs.VarPF(value[bool]{on, "bool", input.Bool, strconv.FormatBool}, name, "", usage).NoOptDefVal = "true"
 }
 
 func isBool(f *pflag.Flag) bool { return f.NoOptDefVal != "" }
 
-// loopsValue is the value of --loops: a number of event loops, or autoLoops.
-type loopsValue int
-
+// autoLoops stands for --loops auto.
 const autoLoops = -1
 
-func (l *loopsValue) String() string {
-	if *l < 0 {
+func formatLoops(n int) string {
+	if n == autoLoops {
 		return "auto"
 	}
-	return strconv.Itoa(int(*l))
+	return strconv.Itoa(n)
 }
 
-// Type implements pflag.Value.
-func (l *loopsValue) Type() string { return "number" }
-
-// Set implements pflag.Value.
-func (l *loopsValue) Set(text string) error {
+func parseLoops(text string) (int, error) {
 	n, err := input.Int(text)
 	switch {
 	case strings.EqualFold(text, "auto"):
-		n = autoLoops
+		return autoLoops, nil
 	case err != nil || n < 0:
-		return errors.New("want a whole number or auto")
+		return 0, errors.New("want a whole number or auto")
 	}
-	*l = loopsValue(n)
-	return nil
+	return int(n), nil
 }
 
-// count returns how many event loops serve client connections; 0 means one goroutine per
+// eventLoops returns how many event loops serve client connections; 0 means one goroutine per
 // connection. It returns 0 on systems other than Linux. It also returns 0 for --sync always,
 // because many connections must then be able to wait for the disk at the same time.
-func (l loopsValue) count(sync snapshot.SyncPolicy) int {
+func (c *Config) eventLoops() int {
 	switch {
-	case sync == snapshot.SyncAlways || runtime.GOOS != "linux":
+	case c.Sync == snapshot.SyncAlways || runtime.GOOS != "linux":
 		return 0
-	case l == autoLoops:
+	case c.loops == autoLoops:
 		return max(1, runtime.GOMAXPROCS(0)/2) // unlike NumCPU, GOMAXPROCS follows a container's CPU limit
 	}
-	return int(l)
+	return c.loops
 }
 
-// syncValue is the value of --sync: an interval, always or off.
-type syncValue snapshot.SyncPolicy
-
-const (
-	minSync = 100 * time.Millisecond
-	maxSync = time.Hour
-)
-
-func (s *syncValue) String() string {
-	switch snapshot.SyncPolicy(*s) {
+func formatSync(sync snapshot.SyncPolicy) string {
+	switch sync {
 	case snapshot.SyncAlways:
 		return "always"
 	case snapshot.SyncOff:
 		return "off"
 	}
-	return (*Duration)(s).String()
+	return formatDuration(time.Duration(sync))
 }
 
-// Type implements pflag.Value.
-func (s *syncValue) Type() string { return "when" }
-
-// Set implements pflag.Value.
-func (s *syncValue) Set(text string) error {
+func parseSync(text string) (snapshot.SyncPolicy, error) {
 	every, err := input.Duration(text)
 	switch {
 	case strings.EqualFold(text, "always"):
-		*s = syncValue(snapshot.SyncAlways)
+		return snapshot.SyncAlways, nil
 	case strings.EqualFold(text, "off"), strings.EqualFold(text, "no"): // no and everysec are Redis' words
-		*s = syncValue(snapshot.SyncOff)
+		return snapshot.SyncOff, nil
 	case strings.EqualFold(text, "everysec"):
-		*s = syncValue(time.Second)
-	case err != nil || every < minSync || every > maxSync:
-		return errors.New("want a time from 100ms to 1h, always or off")
-	default:
-		*s = syncValue(every)
+		return snapshot.SyncPolicy(time.Second), nil
+	case err != nil || every < 100*time.Millisecond || every > time.Hour:
+		return 0, errors.New("want a time from 100ms to 1h, always or off")
 	}
-	return nil
+	return snapshot.SyncPolicy(every), nil
 }
 
-// redis returns the closest value of Redis' appendfsync.
-func (s syncValue) redis() string {
-	switch snapshot.SyncPolicy(s) {
+// syncToRedis returns the closest value of Redis' appendfsync.
+func syncToRedis(sync snapshot.SyncPolicy) string {
+	switch sync {
 	case snapshot.SyncAlways:
 		return "always"
 	case snapshot.SyncOff:

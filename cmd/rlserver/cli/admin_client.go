@@ -58,7 +58,7 @@ func (r *adminClient) flags(fs *pflag.FlagSet) {
 	for _, name := range flagsWithVariables() {
 		fs.Lookup(name).Usage += "; also set by $" + variableOf(name)
 	}
-	fs.Var((*config.Duration)(&r.timeout), "timeout",
+	fs.Var(config.Duration(&r.timeout), "timeout",
 		"maximum `time` to wait for each response; unless set, 1m for a change")
 }
 
@@ -66,7 +66,7 @@ func (r *adminClient) flags(fs *pflag.FlagSet) {
 // It sends no request.
 func (r *adminClient) open(c *call, rights string) error {
 	r.call, r.rights = c, rights
-	err1 := r.readPassword()
+	err1 := r.readLogin()
 	err2 := r.readURLs()
 	var err3 error
 	if r.timeout <= 0 {
@@ -167,34 +167,28 @@ func (r *adminClient) sendsPasswordAway(to *url.URL) bool {
 	return r.password != "" && !onThisMachine(to.Hostname())
 }
 
-// passwordVariable returns the name of the environment variable with the password: that of the subcommands
-// if it is set, and otherwise the server's.
-func (c *call) passwordVariable(ofServer string) string {
-	if c.getenv(config.CommandPasswordVariable) != "" {
-		return config.CommandPasswordVariable
+// readPassword returns the password, or "" without one, and the flag or variable that has it. It reads the
+// server's variable ofServer only if that of the subcommands is not set.
+func (c *call) readPassword(ofServer string) (password, from string, err error) {
+	if c.server.passwordFile != "" {
+		passwords, warnings, err := config.ReadSecrets(c.server.passwordFile)
+		c.warn("--password-file: ", warnings)
+		if err != nil {
+			return "", "", fmt.Errorf("--password-file: %w", err)
+		}
+		return passwords[0], "--password-file", nil
 	}
-	return ofServer
+	for _, variable := range []string{config.CommandPasswordVariable, ofServer} {
+		if text := c.getenv(variable); text != "" {
+			password, err = config.ParsePassword(text, variable)
+			return password, variable, err
+		}
+	}
+	return "", "", nil
 }
 
-func (r *adminClient) readPasswordFile(c *call) (string, error) {
-	passwords, warnings, err := config.ReadSecrets(r.passwordFile)
-	c.warn("--password-file: ", warnings)
-	if err != nil {
-		return "", fmt.Errorf("--password-file: %w", err)
-	}
-	return passwords[0], nil
-}
-
-func (r *adminClient) readPassword() (err error) {
-	variable := r.call.passwordVariable(adminPasswordVariable)
-	if r.passwordFile != "" {
-		r.password, err = r.readPasswordFile(r.call)
-		r.passwordFrom = "--password-file"
-	} else if text := r.call.getenv(variable); text != "" {
-		r.password, err = config.ParsePassword(text, variable)
-		r.passwordFrom = variable
-	}
-	if err != nil {
+func (r *adminClient) readLogin() (err error) {
+	if r.password, r.passwordFrom, err = r.call.readPassword(adminPasswordVariable); err != nil {
 		return err
 	}
 	if r.user == "" || strings.Contains(r.user, ":") {

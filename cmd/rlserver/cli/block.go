@@ -118,23 +118,13 @@ func (f *blockFlags) send(ctx context.Context, c *call, path string, about admin
 			query.Set(name, "true")
 		}
 	}
-	post := func(body adminapi.BlockRequest) error {
-		q := postRequest(path, query, body)
-		q.changes = !body.DryRun
-		return c.act(ctx, q)
+	if len(f.body.Addresses) >= policy.MinPacked { // this form takes the server the least time
+		parse := func(text string) (netip.Prefix, bool) { return address.ParseListed(text, !f.Exempt) }
+		f.body.Addresses = []string{rangeset.Parse(f.body.Addresses, parse).Text()}
 	}
-	if len(f.body.Addresses) >= policy.MinPacked {
-		return post(f.packed())
-	}
-	return post(f.body)
-}
-
-// packed returns the body in the form that takes the server the least time.
-func (f *blockFlags) packed() adminapi.BlockRequest {
-	body := f.body
-	parse := func(text string) (netip.Prefix, bool) { return address.ParseListed(text, !f.Exempt) }
-	body.Addresses = []string{rangeset.Parse(body.Addresses, parse).Text()}
-	return body
+	q := postRequest(path, query, f.body)
+	q.changes = !f.body.DryRun
+	return c.act(ctx, q)
 }
 
 // namedAfterFile stores the name of the list that was loaded from a flag's file.
@@ -268,8 +258,6 @@ func (c *call) loadBlocklist(path string, encoding input.Encoding, o listfile.Op
 		return nil, err
 	}
 	all, warnings, err := listfile.Read(name, file, o)
-	for _, warning := range warnings {
-		printWrapped(c.Stderr, "warning: ", warning)
-	}
+	printParagraphs(c.Stderr, "warning: ", warnings...)
 	return all, err
 }

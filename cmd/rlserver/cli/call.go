@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -80,6 +81,16 @@ func (c *call) execute(ctx context.Context, run action) error {
 		defer c.server.close()
 	}
 	return run(ctx)
+}
+
+// pause waits for the interval. It fails if ctx ends first.
+func (c *call) pause(ctx context.Context, interval time.Duration) error {
+	select {
+	case <-c.tick(interval):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // oneOf joins two or more words as in "a, b or c".

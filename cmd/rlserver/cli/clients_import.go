@@ -380,7 +380,3 @@ func commonZone(rules []*policy.Rule) (*time.Location, error) {
 	}
 	return time.LoadLocation(cmp.Or(zones...))
 }
-
-func inZoneOf(rules []*policy.Rule) recordfile.Options {
-	return recordfile.Options{Zone: func() (*time.Location, error) { return commonZone(rules) }}
-}

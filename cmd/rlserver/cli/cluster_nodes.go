@@ -170,9 +170,7 @@ func (c *call) awaitNoSlots(ctx context.Context) error {
 			return fmt.Errorf("%s still has %d slots, and none has moved for %s", node.Name, left, stalledAfter)
 		}
 		progress.printf("%s still has %d slots", node.Name, left)
-		select {
-		case <-c.tick(watchEvery):
-		case <-ctx.Done():
+		if c.pause(ctx, watchEvery) != nil {
 			return fmt.Errorf("interrupted while %s still had %d slots", node.Name, left)
 		}
 	}
@@ -194,7 +192,7 @@ Exit codes:
 
 func waitForCluster(c *call) action {
 	patience := 2 * time.Minute
-	c.flags.Var((*config.Duration)(&patience), "for", "maximum `time` to wait")
+	c.flags.Var(config.Duration(&patience), "for", "maximum `time` to wait")
 	return func(ctx context.Context) error {
 		if patience <= 0 {
 			return fmt.Errorf("--for must be a positive time, such as 2m, got %s", patience)
@@ -214,12 +212,7 @@ func waitForCluster(c *call) action {
 func (c *call) poll(ctx context.Context, patience time.Duration, check func(context.Context) error) error {
 	for deadline := time.Now().Add(patience); ; {
 		err := check(ctx)
-		if err == nil || !time.Now().Before(deadline) {
-			return err
-		}
-		select {
-		case <-c.tick(watchEvery):
-		case <-ctx.Done():
+		if err == nil || !time.Now().Before(deadline) || c.pause(ctx, watchEvery) != nil {
 			return err
 		}
 	}

@@ -188,19 +188,13 @@ func (c *call) dialRedis(ctx context.Context, addr string, secure bool) (*redisC
 	return r, nil
 }
 
-func (r *redisClient) login(ctx context.Context, c *call) (err error) {
-	variable := c.passwordVariable(defaultPasswordVariable)
-	var password string
-	if c.server.passwordFile != "" {
-		password, err = c.server.readPasswordFile(c)
-	} else if text := c.getenv(variable); text != "" {
-		password, err = config.ParsePassword(text, variable)
-	}
+func (r *redisClient) login(ctx context.Context, c *call) error {
+	password, from, err := c.readPassword(defaultPasswordVariable)
 	if err != nil {
 		return err
 	}
 	user := "default"
-	ownVariable := variable == config.CommandPasswordVariable && c.server.passwordFile == "" || c.fromVariable("password-file")
+	ownVariable := from == config.CommandPasswordVariable || c.fromVariable("password-file")
 	if (c.isGiven("user") || ownVariable) && c.server.user != "" {
 		user = c.server.user
 	} else if password == "" {

@@ -55,9 +55,7 @@ func (c *call) withSubject(who *subjectFlags, run func(context.Context, adminapi
 
 func printExplanation(w io.Writer, e *adminapi.Explanation) {
 	printWrapped(w, "", e.Verdict)
-	for _, note := range e.Notes {
-		printWrapped(w, "", note)
-	}
+	printParagraphs(w, "", e.Notes...)
 	printRemedies(w, e.Rows)
 	if len(e.Rows) > 0 {
 		fmt.Fprintln(w)
@@ -99,12 +97,7 @@ func printRows(w io.Writer, rows []adminapi.ExplainedRow) {
 	for i := range rows {
 		fmt.Fprintln(w, lines[i+1])
 		printWrapped(w, "  ", rows[i].Rule)
-		if rows[i].Used != "" {
-			printWrapped(w, "  ", rows[i].Used)
-		}
-		if rows[i].Previous != "" {
-			printWrapped(w, "  ", rows[i].Previous)
-		}
+		printParagraphs(w, "  ", rows[i].Used, rows[i].Previous)
 	}
 }
 

@@ -96,9 +96,7 @@ func printHistory(w io.Writer, page adminapi.History) {
 	if page.Next != 0 {
 		fmt.Fprintf(w, "For earlier changes, use --from %d.\n", page.Next)
 	}
-	for _, note := range page.Notes {
-		printWrapped(w, "", note)
-	}
+	printParagraphs(w, "", page.Notes...)
 }
 
 func describeOrigin(change adminapi.Change) string {
@@ -187,10 +185,6 @@ func printUndo(w io.Writer, plan *adminapi.Undone) {
 	if len(plan.Edits) == 0 {
 		fmt.Fprintln(w, "  nothing")
 	}
-	for _, note := range plan.Notes {
-		printWrapped(w, "Note: ", note)
-	}
-	for _, conflict := range plan.Conflicts {
-		printWrapped(w, "Conflict: ", conflict)
-	}
+	printParagraphs(w, "Note: ", plan.Notes...)
+	printParagraphs(w, "Conflict: ", plan.Conflicts...)
 }

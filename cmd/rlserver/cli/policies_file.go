@@ -37,7 +37,7 @@ func checkPolicies(c *call) action {
 		if err != nil {
 			return err
 		}
-		file.printTogether(c.Stdout)
+		printParagraphs(c.Stdout, "  ", policy.Together(file.policies)...)
 		serious := slices.DeleteFunc(file.warnings, func(w policy.Warning) bool { return w.Hint })
 		if strict && len(serious) > 0 {
 			return fmt.Errorf("%s has %s, and --strict allows none", file.name, display.Plural(len(serious), "warning"))
@@ -103,13 +103,6 @@ func (c *call) encodingFlag(encoding *input.Encoding, of string) {
 		"(default: UTF-8, or UTF-16 with a byte order mark)", encoding.Set)
 }
 
-// printTogether says which of the file's policies replace each other, and which apply together.
-func (f policyFile) printTogether(w io.Writer) {
-	for _, sentence := range policy.Together(f.policies) {
-		printWrapped(w, "  ", sentence)
-	}
-}
-
 // printWarnings prints the file's warnings, and then those of the server that differ from them.
 func (f policyFile) printWarnings(c *call, ofServer ...string) {
 	printed := map[string]bool{}
@@ -157,7 +150,7 @@ func applyPolicies(c *call) action {
 		}
 		file.printWarnings(c, result.Warnings...)
 		if len(result.Changes) > 0 {
-			file.printTogether(c.Stdout)
+			printParagraphs(c.Stdout, "  ", policy.Together(file.policies)...)
 		}
 		printLines(c.Stdout, result.Temporary)
 		printChanges(c.Stdout, result.Changes, opts.dryRun)

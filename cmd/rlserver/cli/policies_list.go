@@ -47,20 +47,14 @@ func printPolicyList(w io.Writer, list *adminapi.PolicyList) {
 		if row.HiddenBy != "" {
 			printWrapped(w, "  ", "Hidden by "+row.HiddenBy+", which applies in its place.")
 		}
-		if row.Reason != "" {
-			printWrapped(w, "  ", row.Reason)
-		}
-		for _, warning := range row.Warnings {
-			printWrapped(w, "  Warning: ", warning)
-		}
+		printParagraphs(w, "  ", row.Reason)
+		printParagraphs(w, "  Warning: ", row.Warnings...)
 	}
 	fmt.Fprintln(w)
 	if list.More > 0 {
 		fmt.Fprintf(w, "Policies that are not listed: %s. Raise --count to see more.\n", display.Count(list.More))
 	}
-	for _, note := range list.Notes {
-		printWrapped(w, "", note)
-	}
+	printParagraphs(w, "", list.Notes...)
 }
 
 func policyCells(row *adminapi.PolicyRow) []string {

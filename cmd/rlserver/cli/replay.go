@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/cmd/rlserver/cli/accesslog"
+	"github.com/rlserver/rlserver/cmd/rlserver/cli/recordfile"
 	"github.com/rlserver/rlserver/cmd/rlserver/cli/replay"
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/input"
@@ -156,9 +157,8 @@ func (c *replayCommand) readClients() error {
 	if c.clients == "" {
 		return nil
 	}
-	options := inZoneOf(c.options.Policies)
-	options.Encoding = c.options.Encoding
-	name, file, err := c.readRecordFile(c.clients, options)
+	zone := func() (*time.Location, error) { return commonZone(c.options.Policies) }
+	name, file, err := c.readRecordFile(c.clients, recordfile.Options{Encoding: c.options.Encoding, Zone: zone})
 	if err != nil {
 		return err
 	}

@@ -41,9 +41,7 @@ func reset(c *call) action {
 func (c *call) act(ctx context.Context, q request) error {
 	var result adminapi.ActionResult
 	return c.show(ctx, q, "changed", &result, func() {
-		for _, message := range result.Messages {
-			printWrapped(c.Stdout, "", message)
-		}
+		printParagraphs(c.Stdout, "", result.Messages...)
 		if q.path != adminapi.BlockPath && result.After != nil {
 			printRemedies(c.Stdout, result.After.Rows)
 		}

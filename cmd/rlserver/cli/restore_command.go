@@ -148,7 +148,9 @@ func (x *restoreRun) run(ctx context.Context, source partSource) error {
 				return nil
 			}
 			defer x.progress.show("restoring", &sent)
-			return errors.Join(x.send(ctx, p), sent.add(p))
+			// Buckets are not sent again, because the node itself waits for the owners of slots.
+			q := request{changes: !x.options.DryRun, retry: p.Kind != backup.KindBuckets}
+			return errors.Join(x.put(ctx, q, p), sent.add(p))
 		})
 	}
 	x.progress.clear()
@@ -176,11 +178,6 @@ func (x *restoreRun) probe(ctx context.Context, buckets bool) error {
 		return x.put(ctx, request{}, backup.Part{Kind: backup.KindBuckets})
 	}
 	return x.put(ctx, request{})
-}
-
-// send restores one part. Buckets are not sent again, because the node itself waits for the owners of slots.
-func (x *restoreRun) send(ctx context.Context, p backup.Part) error {
-	return x.put(ctx, request{changes: !x.options.DryRun, retry: p.Kind != backup.KindBuckets}, p)
 }
 
 // put completes q, sends parts as a backup of their own, and prints the server's notes.

@@ -34,7 +34,7 @@ const statusPath = "/v1/status"
 
 func status(c *call) action {
 	var patience time.Duration
-	c.flags.Var((*config.Duration)(&patience), "wait", "maximum `time` to wait until the node answers and the cluster is healthy")
+	c.flags.Var(config.Duration(&patience), "wait", "maximum `time` to wait until the node answers and the cluster is healthy")
 	return func(ctx context.Context) error {
 		if patience < 0 {
 			return fmt.Errorf("--wait must be a positive time, such as 2m, got %s", patience)
@@ -85,9 +85,7 @@ func printStatus(w io.Writer, s *adminapi.Status) {
 			label = "Note:    "
 		}
 		printWrapped(w, label, f.Problem)
-		if f.Action != "" {
-			printWrapped(w, "Do:      ", f.Action)
-		}
+		printParagraphs(w, "Do:      ", f.Action)
 		fmt.Fprintln(w)
 	}
 	rows := [][]string{{"NODE", "ROLE", "STATE", "SLOTS", "KEYS", "MEMORY", "DISK", "UPTIME", "VERSION"}}

@@ -61,6 +61,15 @@ func printTable(w io.Writer, rows [][]string) {
 	fmt.Fprintln(w, strings.Join(alignColumns(rows), "\n"))
 }
 
+// printParagraphs prints each text that is not empty as printWrapped does.
+func printParagraphs(w io.Writer, prefix string, texts ...string) {
+	for _, text := range texts {
+		if text != "" {
+			printWrapped(w, prefix, text)
+		}
+	}
+}
+
 // printLines prints lines from a server, without their control characters.
 func printLines(w io.Writer, lines []string) {
 	for _, line := range lines {

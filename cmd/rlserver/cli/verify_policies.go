@@ -115,12 +115,7 @@ func (p *probePolicies) set(ctx context.Context, one *policy.Policy) error {
 }
 
 func (p *probePolicies) spread(ctx context.Context) error {
-	select {
-	case <-p.server.call.tick(spreadTime):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return p.server.call.pause(ctx, spreadTime)
 }
 
 // sightings returns what the counters have seen, by the value of the marker.
