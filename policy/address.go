@@ -42,7 +42,7 @@ func (q *Request) networkOf(name string, value []byte) netip.Prefix {
 // NeedingAddress returns a policy that works only for requests with the attribute address, or nil if
 // there is none. It ignores policies with MODE off.
 func (v *View) NeedingAddress() *Rule {
-	if v.needAddress == nil {
+	if v.needAddress.isEmpty() {
 		return nil
 	}
 	_, r, _ := rulesIn(v.needAddress).Min()

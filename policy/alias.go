@@ -25,7 +25,7 @@ func (q *Request) as(alias *Alias) *Request {
 // An exemption of one path thus lifts no policy that only another matches.
 func (v *View) addAliasPicks(req *Request, picks []Pick, first int) []Pick {
 	var added []Pick
-	own := v.matchingWithQuery(*v.lookup(req))
+	own := v.matcher.matchingWithQuery(*v.matcher.lookup(req))
 	onlyNew := func(r *Rule) *Rule {
 		if slices.ContainsFunc(own, func(c *combination) bool { return c.rule == r }) {
 			return nil
@@ -59,7 +59,7 @@ func (v *View) explainAliases(req *Request) (all []Explanation) {
 		}
 		var matching []*combination
 		for i := range req.Aliases {
-			matching = append(matching, v.matchingLoosely(req.as(&req.Aliases[i]))...)
+			matching = append(matching, v.matcher.matchingLoosely(req.as(&req.Aliases[i]))...)
 		}
 		all = append(all, explainAdded(pick, matching,
 			"it matches an alias of the path, and applies beside any policy that matches the path itself"))

@@ -43,12 +43,12 @@ func (r *Rule) needsKey(req *Request) bool {
 	return !sent && r.CountsBy(PerAPIKey)
 }
 
-// withEachKey returns a copy of req for each API key of its client if r needs one, and otherwise only req.
-func (v *View) withEachKey(r *Rule, req *Request) (all []*Request) {
-	if !r.needsKey(req) {
+// withEachKey returns a copy of req for each API key of its client if rule needs one, and otherwise only req.
+func (r *Records) withEachKey(rule *Rule, req *Request) (all []*Request) {
+	if !rule.needsKey(req) {
 		return []*Request{req}
 	}
-	keys := v.records.named(req.Client).fields().keys
+	keys := r.named(req.Client).fields().keys
 	for i := 0; i < len(keys); i += hashSize {
 		other := *req
 		other.KeyHash = (*KeyHash)(keys[i:])

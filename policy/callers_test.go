@@ -286,7 +286,7 @@ func TestListsInFiles(t *testing.T) {
 		t.Errorf("more than maxListed: %v", err)
 	}
 	v := policies(t, "p TIER a TIER b")
-	v.listed = maxListed
+	v.census.listed = maxListed
 	if v.Check(mustRead(t, "p TIER c TIER d"+rate)) != nil || v.Check(mustRead(t, "q"+rate)) != nil || v.Check(mustRead(t, "q TIER c TIER d"+rate)) == nil {
 		t.Error("a full view must refuse only further combinations")
 	}

@@ -25,14 +25,14 @@ func (v *View) ClientRules(req *Request) (all []ClientRule) {
 	if v.Len() == 0 {
 		return nil
 	}
-	p := v.lookup(req)
+	p := v.matcher.lookup(req)
 	buckets := map[string]bool{}
 	add := func(r *Rule, req *Request, matches bool) {
 		if key := string(r.Bucket(nil, req)); !buckets[key] && r.limitsOneClient(req) {
 			buckets[key], all = true, append(all, ClientRule{r, req, matches})
 		}
 	}
-	for _, c := range v.limits.matching(p) {
+	for _, c := range v.matcher.limits.matching(p) {
 		add(c.rule, req, true)
 	}
 	examined, done := 0, map[bucketChoice]bool{}
@@ -48,7 +48,7 @@ func (v *View) ClientRules(req *Request) (all []ClientRule) {
 			continue
 		}
 		done[choice] = true
-		completions := v.withEachKey(r, c.complete(req))
+		completions := v.records.withEachKey(r, c.complete(req))
 		examined += max(len(completions), 1)
 		for _, completed := range completions {
 			if !r.Expired(req.Now) && r.Lacks(completed) == "" {
@@ -84,7 +84,7 @@ func (v *View) combinationsOf(audiences ...*condition) iter.Seq[*combination] {
 	return func(yield func(*combination) bool) {
 		more := true
 		for _, audience := range audiences {
-			for _, scope := range v.scopes() {
+			for _, scope := range v.census.scopes() {
 				from := pivot(scope, audience)
 				combinationsIn(v.orders.byClient).Ascend(from, func(c *combination) bool {
 					if compareClients(from, c) != 0 {

@@ -248,28 +248,5 @@ func spellingOfName(word, name string) string {
 // than maxListed combinations. Exemptions and prices do not count as scopes. It also fails if r disagrees with the
 // policies whose buckets it would share.
 func (v *View) Check(r *Rule) error {
-	return cmp.Or(v.checkRoom(r), r.checkSharing(v.sharer(r.BucketName(), r.Name)), v.checkFairBursts(r))
-}
-
-func (v *View) checkRoom(r *Rule) error {
-	old, listed := v.Get(r.Name), v.listed
-	long := v.longRanges + r.longRanges()
-	if old != nil {
-		listed -= old.listedCombinations()
-		long -= old.longRanges()
-	}
-	if long > maxAllPacked {
-		return invalidf("policy", "%s would bring the lists of over %d ranges to %d; at most %d are allowed together, "+
-			"and a blocklist counts twice", quote(r.Name), MaxCombinations, long, maxAllPacked)
-	}
-	return cmp.Or(r.checkScope(v.scopeSizes, old), r.checkListed(listed))
-}
-
-// checkListed returns an *Error if r exceeds maxListed, given the listed combinations of the other policies.
-func (r *Rule) checkListed(listed int) error {
-	if own := r.listedCombinations(); listed+own > maxListed {
-		return invalidf("policy", "%s has %d combinations of values, and the other policies with lists have %d; at most %d are allowed together",
-			quote(r.Name), own, listed, maxListed)
-	}
-	return nil
+	return cmp.Or(v.census.checkRoom(r, v.Get(r.Name)), r.checkSharing(v.sharer(r.BucketName(), r.Name)), v.checkFairBursts(r))
 }

@@ -30,7 +30,7 @@ func (v *View) AssignBuckets(set []*Rule, keep bool) []*Rule {
 	for _, c := range v.Diff(set, keep) {
 		slice.Check()
 		if c.Old.isQuota() {
-			next.delete(c.Name)
+			next.update(next.Get(c.Name), -1)
 			former = append(former, c.Old)
 		}
 		switch r := c.New; {
@@ -152,7 +152,7 @@ func (v *View) plansFor(r *Rule) (plans []*Rule) {
 		add(pick.Rule)
 	}
 	current := len(plans)
-	v.combinationsFor(v.lookup(req))(func(c *combination) bool { return add(c.rule) })
+	v.combinationsFor(v.matcher.lookup(req))(func(c *combination) bool { return add(c.rule) })
 	if len(plans) == 0 {
 		v.From("")(add) // only single clients may have one
 	}
@@ -195,7 +195,7 @@ func (v *View) appliesBeside(r *Rule, bucket string) bool {
 		return false
 	}
 	for c := range r.combinations() {
-		for other := range v.combinationsFor(v.lookup(c.sampleOfClient())) {
+		for other := range v.combinationsFor(v.matcher.lookup(c.sampleOfClient())) {
 			o := other.rule
 			sameBucket := o.BucketName() == bucket && o.Name != r.Name && o.Mode == Enforce
 			if sameBucket && c.rank() == other.rank() && c.overlaps(other) {

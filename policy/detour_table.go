@@ -4,8 +4,6 @@ import (
 	"hash/maphash"
 	"slices"
 	"sync"
-
-	"github.com/tidwall/btree"
 )
 
 // CountsKeptFor is how long after a change its undo brings back the counts of quotas: 24 hours, in nanoseconds.
@@ -64,12 +62,12 @@ func (n *note) subjects() []string {
 
 func (t *detourTable) copy() *detourTable {
 	if t == nil {
-		return &detourTable{changes: &btree.Map[uint64, notedChange]{}, seed: maphash.MakeSeed()}
+		t = &detourTable{seed: maphash.MakeSeed()}
 	}
 	t.copying.Lock()
 	defer t.copying.Unlock()
 	return &detourTable{
-		changes: changesIn(t.changes).Copy(), lists: t.lists.copy(), seed: t.seed, count: t.count, end: t.end, lastUndo: t.lastUndo,
+		changes: t.changes.copy(), lists: t.lists.copy(), seed: t.seed, count: t.count, end: t.end, lastUndo: t.lastUndo,
 	}
 }
 

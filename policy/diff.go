@@ -47,7 +47,7 @@ func (v *View) Apply(changes []Change, version uint64) (*View, error) {
 	for _, change := range changes {
 		slice.Check()
 		if change.New == nil {
-			next.delete(change.Name)
+			next.update(next.Get(change.Name), -1)
 		}
 	}
 	for _, change := range changes {
@@ -55,7 +55,7 @@ func (v *View) Apply(changes []Change, version uint64) (*View, error) {
 			continue
 		}
 		slice.Check()
-		if err := next.checkRoom(change.New); err != nil {
+		if err := next.census.checkRoom(change.New, next.Get(change.New.Name)); err != nil {
 			return nil, fmt.Errorf("policy %s: %w", change.Name, err)
 		}
 		next.set(change.New.WithVersion(version))

@@ -24,11 +24,17 @@ type Edit struct {
 	Policies, Clients []string // the names of the policies and the records that it sets or deletes
 }
 
+// transition compares the views before and after an edit, to find what becomes of quotas.
+type transition struct {
+	before, after *View
+	edit          Edit
+}
+
 // Edited returns v, which e has made of before, with the detours of e. If e is an undo, the detours of the
 // change that it reverses count as undone, even if e changes no value.
 func (v *View) Edited(before *View, e Edit) *View {
 	v = v.withPlanEdit(before, e)
-	notes := v.notes(before, e)
+	notes := (&transition{before, v, e}).notes()
 	if len(notes) == 0 && e.Undoes == 0 && !v.detours.hasEnded(e.At) {
 		return v
 	}
@@ -41,30 +47,30 @@ func (v *View) Edited(before *View, e Edit) *View {
 
 // MovesCounts reports whether e, which would make v of before, brings kept counts back or begins a detour.
 func (v *View) MovesCounts(before *View, e Edit) bool {
-	return before.detours.canUndo(e.Undoes, e.At) || len(v.notes(before, e)) > 0
+	return before.detours.canUndo(e.Undoes, e.At) || len((&transition{before, v, e}).notes()) > 0
 }
 
-// notes returns the detours of e between before and v.
-func (v *View) notes(before *View, e Edit) []note {
-	notes := v.policyNotes(before, e.Policies)
+// notes returns the detours of the edit.
+func (t *transition) notes() []note {
+	notes := t.policyNotes()
 	var slice yield.Slice
-	for _, client := range e.Clients {
+	for _, client := range t.edit.Clients {
 		slice.Check()
-		if !e.creates(before, client) {
-			notes = append(notes, v.clientNotes(before, client, e.At)...)
+		if !t.creates(client) {
+			notes = append(notes, t.clientNotes(client)...)
 		}
 	}
 	return notes
 }
 
-// creates reports whether e adds a client that is new. That has no counts to lose, and a first import should not
+// creates reports whether the edit adds a client that is new. That has no counts to lose, and a first import should not
 // slow its decisions.
-func (e *Edit) creates(before *View, client string) bool {
-	return e.Undoes == 0 && before.records.named([]byte(client)) == nil
+func (t *transition) creates(client string) bool {
+	return t.edit.Undoes == 0 && t.before.records.named([]byte(client)) == nil
 }
 
-// policyNotes returns the detours of the named policies between before and v.
-func (v *View) policyNotes(before *View, names []string) (notes []note) {
+// policyNotes returns the detours of the edit's policies.
+func (t *transition) policyNotes() (notes []note) {
 	added := map[note]bool{}
 	add := func(old *Rule, to string, onlyLimit int64) {
 		n := note{from: old.keyPrefix, to: to, limit: onlyLimit}
@@ -74,18 +80,18 @@ func (v *View) policyNotes(before *View, names []string) (notes []note) {
 			notes = append(notes, n)
 		}
 	}
-	changes := v.quotaChanges(before, names)
-	sources := v.sourcesOf(changes)
+	changes := t.quotaChanges()
+	sources := t.sourcesOf(changes)
 	for _, c := range changes {
 		own := c.Old.keyPrefix
 		// Abandoned buckets need a detour too, because a later policy may find them.
-		if heir := v.RuleOf([]byte(own)); heir == nil || !limit.SameWindows(heir.Spec, c.Old.Spec) {
+		if heir := t.after.RuleOf([]byte(own)); heir == nil || !limit.SameWindows(heir.Spec, c.Old.Spec) {
 			add(c.Old, own, 0)
 			if c.New != nil && c.New.keyPrefix == own {
 				add(c.Old, own, c.New.Limit)
 			}
 		}
-		if !c.Old.movesTo(c.New) || v.countsBeside(c.Old, c.New) || before.countsBeside(c.New, c.Old) {
+		if !c.Old.movesTo(c.New) || t.after.countsBeside(c.Old, c.New) || t.before.countsBeside(c.New, c.Old) {
 			continue
 		}
 		for _, onlyLimit := range []int64{0, c.New.Limit} {
@@ -97,15 +103,15 @@ func (v *View) policyNotes(before *View, names []string) (notes []note) {
 	return notes
 }
 
-// quotaChanges returns what has become of those named policies that were quotas. A policy with the scope, conditions
+// quotaChanges returns what has become of those of the edit's policies that were quotas. A policy with the scope, conditions
 // and buckets of one is its successor. Otherwise a deleted one counts as renamed if a new one has its scope and conditions.
-func (v *View) quotaChanges(before *View, names []string) (changes []Change) {
+func (t *transition) quotaChanges() (changes []Change) {
 	var olds, news []*Rule
-	for _, name := range names {
-		if old := before.Get(name); old.isQuota() {
+	for _, name := range t.edit.Policies {
+		if old := t.before.Get(name); old.isQuota() {
 			olds, changes = append(olds, old), append(changes, Change{Name: name, Old: old})
 		}
-		if r := v.Get(name); r != nil {
+		if r := t.after.Get(name); r != nil {
 			news = append(news, r)
 		}
 	}
@@ -121,7 +127,7 @@ func (v *View) quotaChanges(before *View, names []string) (changes []Change) {
 		func(r *Rule) string { return conditions(r) + r.kind },
 		conditions,
 	}, func(old, r *Rule) bool {
-		if old.Name == r.Name || old.keyPrefix == r.keyPrefix || before.Get(r.Name) == nil {
+		if old.Name == r.Name || old.keyPrefix == r.keyPrefix || t.before.Get(r.Name) == nil {
 			successors[old] = r
 		}
 		return successors[old] != nil
@@ -163,7 +169,7 @@ type charges struct {
 
 // sourcesOf returns the key prefix to which charges went before the changes moved them. It is empty unless
 // they all come from the same buckets.
-func (v *View) sourcesOf(changes []Change) map[charges]string {
+func (t *transition) sourcesOf(changes []Change) map[charges]string {
 	moved, targets := map[*Rule]string{}, map[string]bool{}
 	for _, c := range changes {
 		if c.Old.movesTo(c.New) {
@@ -173,7 +179,7 @@ func (v *View) sourcesOf(changes []Change) map[charges]string {
 	}
 	sources := map[charges]string{}
 	for bucket := range targets {
-		for r := range v.sharing(bucket) {
+		for r := range t.after.sharing(bucket) {
 			for _, these := range []charges{{r.keyPrefix, 0}, {r.keyPrefix, r.Limit}} {
 				if source, known := sources[these]; known && source != moved[r] {
 					sources[these] = ""
@@ -186,14 +192,14 @@ func (v *View) sourcesOf(changes []Change) map[charges]string {
 	return sources
 }
 
-// clientNotes returns the detours of a client whose record may differ between before and v.
-func (v *View) clientNotes(before *View, client string, now int64) (notes []note) {
-	old := before.records.named([]byte(client)).fields()
-	next := v.records.named([]byte(client)).fields()
+// clientNotes returns the detours of a client whose record the edit may have changed.
+func (t *transition) clientNotes(client string) (notes []note) {
+	old := t.before.records.named([]byte(client)).fields()
+	next := t.after.records.named([]byte(client)).fields()
 	if !bytes.Equal(old.anchor, next.anchor) {
 		notes = append(notes, note{client: client, anchor: string(old.anchor), anchorSince: old.anchorSince})
 	}
-	changes := v.planChanges(before, client, now)
+	changes := t.planChanges(client)
 	for _, c := range changes {
 		if c.Old == nil || c.Old.Per != nil || !IsQuota(c.Old.Spec) || !c.Old.movesTo(c.New) {
 			continue
@@ -209,33 +215,33 @@ func (v *View) clientNotes(before *View, client string, now int64) (notes []note
 	return notes
 }
 
-// planChanges pairs each policy of v that decides for a client with the most similar one of its scope that the record
-// in before selects.
+// planChanges pairs each policy that decides for a client after the edit with the most similar one of its scope that
+// the former record selects.
 // It tries a request without an endpoint, and the endpoints of quotas; a pattern matches its own text.
 // It returns nil if both records have the same tier and attributes.
-func (v *View) planChanges(before *View, client string, now int64) (changes []Change) {
-	old := before.records.named([]byte(client)).fields()
-	next := v.records.named([]byte(client)).fields()
-	if v.Len() == 0 || bytes.Equal(old.tier, next.tier) && bytes.Equal(old.attrs, next.attrs) {
+func (t *transition) planChanges(client string) (changes []Change) {
+	old := t.before.records.named([]byte(client)).fields()
+	next := t.after.records.named([]byte(client)).fields()
+	if t.after.Len() == 0 || bytes.Equal(old.tier, next.tier) && bytes.Equal(old.attrs, next.attrs) {
 		return nil
 	}
 	endpoints := []string{""}
-	countsIn(v.quotaEndpoints).Scan(func(endpoint string, _ int) bool {
+	countsIn(t.after.census.quotaEndpoints).Scan(func(endpoint string, _ int) bool {
 		endpoints = append(endpoints, endpoint)
 		return len(endpoints) <= maxQuotaEndpoints
 	})
 	for _, endpoint := range slices.Compact(endpoints) {
 		rulesBy := func(records *View) (rules []*Rule) {
-			req := Request{Client: []byte(client), Endpoint: []byte(endpoint), Now: now}
+			req := Request{Client: []byte(client), Endpoint: []byte(endpoint), Now: t.edit.At}
 			records.Identify(&req)
-			for _, pick := range v.Resolve(&req, nil) {
+			for _, pick := range t.after.Resolve(&req, nil) {
 				if pick.Rule != nil {
 					rules = append(rules, pick.Rule)
 				}
 			}
 			return rules
 		}
-		added := pairUp(rulesBy(before), rulesBy(v), []func(*Rule) string{
+		added := pairUp(rulesBy(t.before), rulesBy(t.after), []func(*Rule) string{
 			func(r *Rule) string { return r.keyPrefix },
 			func(r *Rule) string { return fmt.Sprintln(r.Scope, r.kind, r.Window) },
 			func(r *Rule) string { return fmt.Sprintln(r.Scope, r.kind) },

@@ -44,9 +44,9 @@ func liftedBy(exemptions []Pick, r *Rule) *Rule {
 
 // appendExemptions appends a Pick for the most specific matching exemption without a scope, and one
 // for that of each scope.
-func (v *View) appendExemptions(p *lookup, picks []Pick) []Pick {
+func (m *matcher) appendExemptions(p *lookup, picks []Pick) []Pick {
 	first := len(picks)
-	picks = v.exemptions.resolve(p, picks)
+	picks = m.exemptions.resolve(p, picks)
 	for i := first; i < len(picks); i++ {
 		picks[i] = Pick{Scope: picks[i].Rule.Scope, Exempt: picks[i].Rule}
 	}
@@ -58,9 +58,9 @@ func (v *View) appendExemptions(p *lookup, picks []Pick) []Pick {
 //
 // If a client becomes exempt between a reservation and its settlement, the settlement has no effect, because its
 // policy is lifted too. The estimated cost stays charged.
-func (v *View) exempt(p *lookup, picks []Pick, first int) []Pick {
+func (m *matcher) exempt(p *lookup, picks []Pick, first int) []Pick {
 	end := len(picks)
-	if picks = v.appendExemptions(p, picks); len(picks) == end {
+	if picks = m.appendExemptions(p, picks); len(picks) == end {
 		return picks
 	}
 	for i := first; i < end; i++ {

@@ -36,14 +36,14 @@ type Explanation struct {
 // Resolve, it also lists disabled policies and policies that almost match, and includes scopes in
 // which policies only almost match or have likely typos. The picks that a loose path or the query adds come last.
 func (v *View) Explain(req *Request) (all []Explanation) {
-	p := v.lookup(req)
-	matching, loose := map[string][]*combination{}, append(v.explainLoosely(p), v.explainQuery(p)...)
-	for _, c := range v.limits.matching(p) {
+	p := v.matcher.lookup(req)
+	matching, loose := map[string][]*combination{}, append(v.matcher.explainLoosely(p), v.matcher.explainQuery(p)...)
+	for _, c := range v.matcher.limits.matching(p) {
 		matching[c.rule.Scope] = append(matching[c.rule.Scope], c)
 	}
-	exemptions := v.appendExemptions(p, nil)
-	near, typos := v.nearMisses(p, loose), v.typosFor(p)
-	scopes := slices.Concat(v.scopes(), slices.Collect(maps.Keys(near)), slices.Collect(maps.Keys(typos)))
+	exemptions := v.matcher.appendExemptions(p, nil)
+	near, typos := v.survey().nearMisses(p, loose), v.survey().typosFor(p)
+	scopes := slices.Concat(v.census.scopes(), slices.Collect(maps.Keys(near)), slices.Collect(maps.Keys(typos)))
 	for _, pick := range exemptions {
 		scopes = append(scopes, pick.Exempt.homeScope())
 	}
@@ -60,7 +60,7 @@ func (v *View) Explain(req *Request) (all []Explanation) {
 		}
 	}
 	all = append(all, loose...)
-	exempting := v.exemptions.matching(p)
+	exempting := v.matcher.exemptions.matching(p)
 	for i := range all {
 		all[i].exempt(exemptions, exempting)
 	}
@@ -143,15 +143,15 @@ func explain(req *Request, matching []*combination) (all []Explanation) {
 }
 
 // explainLoosely returns an Explanation for each Loose pick of the request, before exemptions.
-func (v *View) explainLoosely(p *lookup) (all []Explanation) {
+func (m *matcher) explainLoosely(p *lookup) (all []Explanation) {
 	if !p.LoosePath {
 		return nil
 	}
-	for _, pick := range v.resolveLoosely(*p, v.limits.resolve(p, nil), 0) {
+	for _, pick := range m.resolveLoosely(*p, m.limits.resolve(p, nil), 0) {
 		if !pick.Loose {
 			continue
 		}
-		all = append(all, explainAdded(pick, v.matchingLoosely(p.Request),
+		all = append(all, explainAdded(pick, m.matchingLoosely(p.Request),
 			"it matches the path loosely, and applies beside any policy that matches it exactly"))
 	}
 	return all

@@ -56,8 +56,8 @@ func TestFamiliesAgreeWithAScan(t *testing.T) {
 			}
 			v := viewOf(t, texts...)
 			for _, words := range requests {
-				p := v.lookup(request(words...))
-				if got, want := v.nearMisses(p, nil), scanMisses(v, p); !maps.EqualFunc(got, want, slices.Equal) {
+				p := v.matcher.lookup(request(words...))
+				if got, want := v.survey().nearMisses(p, nil), scanMisses(v, p); !maps.EqualFunc(got, want, slices.Equal) {
 					t.Errorf("%s and %s, for %q: got the near misses %v, want %v", forms[first], forms[second], words, got, want)
 				}
 				compareTakeovers(t, v, p)
@@ -68,7 +68,7 @@ func TestFamiliesAgreeWithAScan(t *testing.T) {
 
 func compareTakeovers(t *testing.T, v *View, p *lookup) {
 	t.Helper()
-	matching := slices.DeleteFunc(v.limits.matching(p), func(c *combination) bool { return c.rule.Scope != "" })
+	matching := slices.DeleteFunc(v.matcher.limits.matching(p), func(c *combination) bool { return c.rule.Scope != "" })
 	found := v.takeovers(p, map[string][]*combination{"": matching})
 	for _, applying := range appendApplying(nil, best(matching, Enforce)) {
 		got, possible := found[applying.rule], scanTakeovers(v, p, applying)

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -36,7 +37,7 @@ func (l *candidates) remove(r *Rule) {
 }
 
 // group holds the combinations that share a scope, a shape and the values of its hashed fields. It is immutable
-// once its view is shared. The shape says which of the fields is in use; a tree is nil while it is empty.
+// once its view is shared. The shape says which of the fields is in use; a tree is zero while it is empty.
 type group struct {
 	scope unique.Handle[string] // empty for the default scope
 	next  *group                // the groups that differ only in their scopes form a chain, sorted by scope
@@ -52,7 +53,7 @@ type group struct {
 }
 
 func (g *group) empty() bool {
-	return g.all.empty() && g.ranges == nil && g.starts == nil && len(g.packed) == 0
+	return g.all.empty() && g.ranges.isEmpty() && g.starts.isEmpty() && len(g.packed) == 0
 }
 
 // in returns the group of a scope in the chain that begins with g, or nil.
@@ -87,9 +88,9 @@ func (g *group) at(at *place) (found candidates) {
 	case g == nil:
 	case at.searched == "":
 		found = g.all
-	case at.byRange && g.ranges != nil:
+	case at.byRange && !g.ranges.isEmpty():
 		found, _ = rangesIn(g.ranges).Get(at.network)
-	case !at.byRange && g.starts != nil:
+	case !at.byRange && !g.starts.isEmpty():
 		found, _ = startsIn(g.starts).Get([]byte(at.start))
 	}
 	return found
@@ -97,25 +98,22 @@ func (g *group) at(at *place) (found candidates) {
 
 // with returns a copy of g that has list at a place, for an index of the given generation. g may be nil.
 func (g *group) with(at *place, list candidates, generation uint64) *group {
-	var next group
-	if g != nil {
-		next = *g
-	}
+	next := *cmp.Or(g, &group{})
 	switch {
 	case at.searched == "":
 		next.all = list
 	case at.byRange:
 		next.setRange(at.network, list, generation)
 	case list.empty():
-		next.starts, _, _ = startsIn(next.starts).Delete([]byte(at.start))
-		if startsIn(next.starts).Len() == 0 {
-			next.starts = nil
-		}
+		starts, _, _ := startsIn(next.starts).Delete([]byte(at.start))
+		next.starts = asStarts(starts)
 	default:
-		if next.starts == nil {
-			next.starts = iradix.New[candidates]()
+		starts := iradix.New[candidates]()
+		if !next.starts.isEmpty() {
+			starts = startsIn(next.starts)
 		}
-		next.starts, _, _ = startsIn(next.starts).Insert([]byte(at.start), list)
+		starts, _, _ = starts.Insert([]byte(at.start), list)
+		next.starts = asStarts(starts)
 	}
 	return &next
 }
@@ -126,29 +124,30 @@ const rangesPerChange = 64
 // setRange stores list under network, or deletes network if list is empty. A persistent change copies
 // several kilobytes, so a generation with many changes copies the whole table once, and then changes that.
 func (g *group) setRange(network netip.Prefix, list candidates, generation uint64) {
-	if g.ranges == nil {
-		g.ranges = &bart.Table[candidates]{}
+	var table *bart.Table[candidates]
+	if g.ranges.isEmpty() {
+		table = &bart.Table[candidates]{}
+	} else {
+		table = rangesIn(g.ranges)
 	}
 	if g.generation != generation {
 		g.generation, g.changes, g.private = generation, 0, false
 	}
-	if !g.private && g.changes > rangesIn(g.ranges).Size()/rangesPerChange {
-		g.ranges, g.private = rangesIn(g.ranges).Clone(), true
+	if !g.private && g.changes > table.Size()/rangesPerChange {
+		table, g.private = table.Clone(), true
 	}
 	g.changes++
 	switch {
 	case g.private && list.empty():
-		rangesIn(g.ranges).Delete(network)
+		table.Delete(network)
 	case g.private:
-		rangesIn(g.ranges).Insert(network, list)
+		table.Insert(network, list)
 	case list.empty():
-		g.ranges = rangesIn(g.ranges).DeletePersist(network)
+		table = table.DeletePersist(network)
 	default:
-		g.ranges = rangesIn(g.ranges).InsertPersist(network, list)
+		table = table.InsertPersist(network, list)
 	}
-	if rangesIn(g.ranges).Size() == 0 {
-		g.ranges = nil
-	}
+	g.ranges = asRanges(table)
 }
 
 // search calls visit with each list whose range contains the request's value of the searched field, or
@@ -164,12 +163,12 @@ func (g *group) search(s *shape, p *lookup, visit func(candidates)) {
 				visit(list)
 			}
 		}
-		if g.ranges != nil {
+		if !g.ranges.isEmpty() {
 			for _, list := range rangesIn(g.ranges).Supernets(network) {
 				visit(list)
 			}
 		}
-	case g.starts != nil:
+	case !g.starts.isEmpty():
 		value := p.path
 		if s.searched != attrEndpoint {
 			value, _ = p.attr(s.searched)

@@ -193,10 +193,10 @@ func (v *View) Schedule(bucket []byte) (spec limit.Spec, since int64, ok bool) {
 	return spec, since, true
 }
 
-// isPersonal reports whether an anchor or a grant may apply to a bucket of r.
-func (v *View) isPersonal(r *Rule, bucket []byte) bool {
-	client := r.firstValue(bucket)
-	_, granted := v.records.grant(r, client)
-	spec, _ := v.records.anchoredSpec(r, client)
-	return granted || spec != r.Spec
+// isPersonal reports whether an anchor or a grant may apply to a bucket of rule.
+func (r *Records) isPersonal(rule *Rule, bucket []byte) bool {
+	client := rule.firstValue(bucket)
+	_, granted := r.grant(rule, client)
+	spec, _ := r.anchoredSpec(rule, client)
+	return granted || spec != rule.Spec
 }

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"unique"
 
-	"github.com/tidwall/btree"
-
 	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
@@ -33,9 +31,7 @@ type usedShape struct {
 	only *group
 }
 
-func newIndex() index { return index{groups: &btree.Map[uint64, *group]{}} }
-
-func (x *index) copy() index { return index{groupsIn(x.groups).Copy(), x.shapes, x.generation + 1} }
+func (x *index) copy() index { return index{x.groups.copy(), x.shapes, x.generation + 1} }
 
 // placesOf sorts the combinations of one rule by place. A rule other than an exemption is also stored
 // under its folded endpoints.
@@ -79,8 +75,8 @@ func (x *index) groupAt(s *usedShape, key uint64) *group {
 	return g
 }
 
-// update adds all combinations of one rule, or removes them. The index must not be shared yet.
-func (x *index) update(seed maphash.Seed, combinations []*combination, add bool) {
+// update adds all combinations of one rule (sign 1), or removes them (sign -1). The index must not be shared yet.
+func (x *index) update(seed maphash.Seed, combinations []*combination, sign int) {
 	x.shapes = slices.Clone(x.shapes)
 	var slice yield.Slice
 	for at, placed := range placesOf(seed, combinations) {
@@ -90,17 +86,13 @@ func (x *index) update(seed maphash.Seed, combinations []*combination, add bool)
 			x.shapes = slices.Insert(x.shapes, i, usedShape{shape: at.shape, salt: at.salt(seed)})
 		}
 		s := &x.shapes[i]
-		if add {
-			s.count += len(placed)
-		} else {
-			s.count -= len(placed)
-		}
+		s.count += sign * len(placed)
 		first := x.groupAt(s, at.key)
 		g := first.in(at.scope)
 		switch list := g.at(&at); {
 		case placed[0].rule.ranges != nil:
-			g = g.withPacked(placed[0], add)
-		case add:
+			g = g.withPacked(placed[0], sign > 0)
+		case sign > 0:
 			list.insert(placed)
 			g = g.with(&at, list, x.generation)
 		default:

@@ -97,12 +97,12 @@ func (r *Rule) hasFolded() bool {
 }
 
 // addLoosePicks is like resolveLoosely, but leaves no two picks with the same bucket.
-func (v *View) addLoosePicks(p *lookup, picks []Pick, first int) []Pick {
-	if v.folded == 0 && len(p.SentPaths) == 0 && urlpath.IsFolded(p.path) { // saves the usual path 5 % of its check
+func (m *matcher) addLoosePicks(p *lookup, picks []Pick, first int) []Pick {
+	if m.folded == 0 && len(p.SentPaths) == 0 && urlpath.IsFolded(p.path) { // saves the usual path 5 % of its check
 		return picks
 	}
 	end := len(picks)
-	if picks = v.resolveLoosely(*p, picks, first); len(picks) == end {
+	if picks = m.resolveLoosely(*p, picks, first); len(picks) == end {
 		return picks
 	}
 	chargeOnce(p.Request, picks[first:end], picks[end:])
@@ -111,8 +111,8 @@ func (v *View) addLoosePicks(p *lookup, picks []Pick, first int) []Pick {
 
 // resolveLoosely appends the Loose picks of p to picks, which has its exact picks from index first on.
 // The winners for all folded paths apply, because a visitor could otherwise hide one behind another.
-func (v *View) resolveLoosely(p lookup, picks []Pick, first int) []Pick {
-	if !v.uses.endpoint {
+func (m *matcher) resolveLoosely(p lookup, picks []Pick, first int) []Pick {
+	if !m.uses.endpoint {
 		return picks
 	}
 	var buf [maxStackPath]byte
@@ -126,10 +126,10 @@ func (v *View) resolveLoosely(p lookup, picks []Pick, first int) []Pick {
 		}
 		p.loose, p.folding = true, paths.folding
 		p.path = toLower(folded)
-		if !v.mayAdd(&p, exact) {
+		if !m.mayAdd(&p, exact) {
 			continue
 		}
-		for _, won := range v.limits.resolve(&p, winners[:0]) {
+		for _, won := range m.limits.resolve(&p, winners[:0]) {
 			won.Rule = p.additional(won.Rule, picks[first:])
 			won.Shadow = p.additional(won.Shadow, picks[first:])
 			if won.Loose = true; won.Rule != nil || won.Shadow != nil {
@@ -140,14 +140,14 @@ func (v *View) resolveLoosely(p lookup, picks []Pick, first int) []Pick {
 }
 
 // mayAdd reports whether a loose lookup can have other winners than that of the exact path.
-func (v *View) mayAdd(p *lookup, exact []byte) bool {
+func (m *matcher) mayAdd(p *lookup, exact []byte) bool {
 	switch {
 	case p.folding.sent:
 		return true
 	case p.folding.empty:
-		return v.uses.wildcard
+		return m.uses.wildcard
 	}
-	return v.folded > 0 || !bytes.Equal(p.path, exact)
+	return m.folded > 0 || !bytes.Equal(p.path, exact)
 }
 
 // additional returns the winner of a loose lookup if it applies beside those of picks, or else nil. A policy
@@ -160,13 +160,13 @@ func (p *lookup) additional(won *Rule, picks []Pick) *Rule {
 }
 
 // matchingLoosely returns the combinations of limits and blocks that match any folded path of req, by rank.
-func (v *View) matchingLoosely(req *Request) (all []*combination) {
-	p := v.lookup(req)
+func (m *matcher) matchingLoosely(req *Request) (all []*combination) {
+	p := m.lookup(req)
 	paths := foldedPaths{req: req}
 	for folded, ok := paths.next(nil); ok; folded, ok = paths.next(nil) {
 		p.loose, p.folding = true, paths.folding
 		p.path = toLower(folded)
-		all = append(all, v.matchingWithQuery(*p)...)
+		all = append(all, m.matchingWithQuery(*p)...)
 	}
 	slices.SortStableFunc(all, compareSortKeys)
 	return all

@@ -283,8 +283,8 @@ func TestLooseResolveEqualsAScan(t *testing.T) {
 		for name := range all {
 			v = v.Delete(name)
 		}
-		if len(v.limits.shapes)+len(v.exemptions.shapes) > 0 || v.listed != 0 || v.NeedingAddress() != nil || v.folded != 0 || v.limits.groups != nil && groupsIn(v.limits.groups).Len() > 0 {
-			t.Fatalf("an empty view has the shapes %+v and %d folded rules", v.limits.shapes, v.folded)
+		if len(v.matcher.limits.shapes)+len(v.matcher.exemptions.shapes) > 0 || v.census.listed != 0 || v.NeedingAddress() != nil || v.matcher.folded != 0 || v.matcher.limits.groups != (groupTree{}) && groupsIn(v.matcher.limits.groups).Len() > 0 {
+			t.Fatalf("an empty view has the shapes %+v and %d folded rules", v.matcher.limits.shapes, v.matcher.folded)
 		}
 	})
 }

@@ -17,13 +17,14 @@ func (v *View) LostQuotas(ctx context.Context, before *View, names []string, now
 	if v.records.Len() == 0 {
 		return nil
 	}
-	risks := v.quotasAtRisk(ctx, before, names)
+	t := transition{before, v, Edit{Policies: names}}
+	risks := t.quotasAtRisk(ctx)
 	var slice yield.Slice
 	for _, name := range slices.Sorted(maps.Keys(risks)) {
 		quota, records := before.Get(name), v.records.among(ctx, risks[name], &slice)
 		sent, lost := quota.sentFields(records), 0
 		for record := range records {
-			if v.takesQuota(before, quota, customer{record, sent, now}) {
+			if t.takesQuota(quota, customer{record, sent, now}) {
 				lost++
 			}
 		}
@@ -43,13 +44,13 @@ func (v *View) LostQuotas(ctx context.Context, before *View, names []string, now
 	return all
 }
 
-// quotasAtRisk returns the quotas of before that the named policies change or may hide, each with the clients that
+// quotasAtRisk returns the former quotas that the edit's policies change or may hide, each with the clients that
 // this can affect. nil stands for all clients.
-func (v *View) quotasAtRisk(ctx context.Context, before *View, names []string) map[string][]string {
+func (t *transition) quotasAtRisk(ctx context.Context) map[string][]string {
 	risks := map[string][]string{}
 	var changed, general []*Rule
-	for _, name := range names {
-		old, next := before.Get(name), v.Get(name)
+	for _, name := range t.edit.Policies {
+		old, next := t.before.Get(name), t.after.Get(name)
 		if old != nil && next != nil && old.sameRequests(&next.Policy) && IsQuota(old.Spec) == IsQuota(next.Spec) {
 			continue
 		}
@@ -64,23 +65,23 @@ func (v *View) quotasAtRisk(ctx context.Context, before *View, names []string) m
 			general = append(general, next)
 		}
 		for _, client := range clients {
-			if ctx.Err() == nil && v.records.named([]byte(client)) != nil {
-				for quota := range before.quotasHiddenBy(next, client) {
+			if ctx.Err() == nil && t.after.records.named([]byte(client)) != nil {
+				for quota := range t.quotasHiddenBy(next, client) {
 					risks[quota] = append(risks[quota], client)
 				}
 			}
 		}
 	}
-	for _, quota := range slices.Concat(changed, before.quotasHiddenByAny(general)) {
+	for _, quota := range slices.Concat(changed, t.quotasHiddenByAny(general)) {
 		risks[quota.Name] = quota.namedClients()
 	}
 	return risks
 }
 
 // quotasHiddenBy returns the names of the quotas that r may hide from a client.
-func (v *View) quotasHiddenBy(r *Rule, client string) map[string]bool {
+func (t *transition) quotasHiddenBy(r *Rule, client string) map[string]bool {
 	names := map[string]bool{}
-	for c := range v.combinationsFor(v.lookup(&Request{Client: []byte(client)})) {
+	for c := range t.before.combinationsFor(t.before.matcher.lookup(&Request{Client: []byte(client)})) {
 		if c.rule.enforcesQuota() && c.rule.mayLoseTo(r) {
 			names[c.rule.Name] = true
 		}
@@ -89,12 +90,12 @@ func (v *View) quotasHiddenBy(r *Rule, client string) map[string]bool {
 }
 
 // quotasHiddenByAny returns the quotas that one of the rules may hide from any client.
-func (v *View) quotasHiddenByAny(rules []*Rule) (quotas []*Rule) {
+func (t *transition) quotasHiddenByAny(rules []*Rule) (quotas []*Rule) {
 	if len(rules) == 0 {
 		return nil
 	}
 	var slice yield.Slice
-	for r := range v.From("") {
+	for r := range t.before.From("") {
 		slice.Check()
 		if r.enforcesQuota() && slices.ContainsFunc(rules, r.mayLoseTo) {
 			quotas = append(quotas, r)
@@ -182,9 +183,9 @@ func (c customer) picks(v *View, r *Rule) []Pick {
 	return v.Resolve(&req, nil)
 }
 
-// takesQuota reports whether a customer has a quota in before, and in v neither that nor one in its place.
-func (v *View) takesQuota(before *View, quota *Rule, c customer) bool {
-	former := c.picks(before, quota)
+// takesQuota reports whether a customer has a quota before the edit, and afterwards neither that nor one in its place.
+func (t *transition) takesQuota(quota *Rule, c customer) bool {
+	former := c.picks(t.before, quota)
 	continues := func(old, r *Rule) bool { return old.Name == r.Name || old.keyPrefix == r.keyPrefix }
 	had := func(r *Rule) bool {
 		return slices.ContainsFunc(former, func(p Pick) bool { return p.Rule != nil && continues(p.Rule, r) })
@@ -195,9 +196,9 @@ func (v *View) takesQuota(before *View, quota *Rule, c customer) bool {
 		}
 		return continues(quota, p.Rule) || !had(p.Rule)
 	}
-	if unlessPicked(quota, former) != nil || slices.ContainsFunc(c.picks(v, quota), isHeir) {
+	if unlessPicked(quota, former) != nil || slices.ContainsFunc(c.picks(t.after, quota), isHeir) {
 		return false
 	}
-	next := v.Get(quota.Name) // it may have other endpoints
-	return next == nil || !slices.ContainsFunc(c.picks(v, next), isHeir)
+	next := t.after.Get(quota.Name) // it may have other endpoints
+	return next == nil || !slices.ContainsFunc(c.picks(t.after, next), isHeir)
 }

@@ -17,9 +17,9 @@ const maxNear = 10
 // nearMisses returns, by scope, the policies that match the request in all but one attribute, except
 // those that apply loosely. Policies for other endpoints or clients come last, because they are numerous
 // and rarely a mistake.
-func (v *View) nearMisses(p *lookup, loose []Explanation) map[string][]NearMiss {
+func (s *survey) nearMisses(p *lookup, loose []Explanation) map[string][]NearMiss {
 	var all []miss
-	for _, f := range v.survey().families {
+	for _, f := range s.families {
 		all = f.appendMisses(all, p, loose)
 	}
 	order := []string{attrEndpoint, attrClient}

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
@@ -73,16 +71,14 @@ type orders struct {
 	byRole   combinationTree // by compareRoles, then by sort key
 }
 
-func newOrders() orders {
-	tree := func(compare func(a, b *combination) int) combinationTree {
-		return btree.NewBTreeGOptions(func(a, b *combination) bool {
-			if order := compare(a, b); order != 0 {
-				return order < 0
-			}
-			return a.sortKey < b.sortKey || a.sortKey == b.sortKey && a.number < b.number
-		}, btree.Options{NoLocks: true})
+// sortedBy returns the order of a tree: by compare, then by sort key.
+func sortedBy(compare func(a, b *combination) int) func(a, b *combination) bool {
+	return func(a, b *combination) bool {
+		if order := compare(a, b); order != 0 {
+			return order < 0
+		}
+		return a.sortKey < b.sortKey || a.sortKey == b.sortKey && a.number < b.number
 	}
-	return orders{tree(compareConditions), tree(compareRoles)}
 }
 
 // compareRoles orders by scope, role and audience.
@@ -108,26 +104,23 @@ func compareConditions(a, b *combination) int {
 }
 
 func (o orders) copy() orders {
-	return orders{combinationsIn(o.byClient).Copy(), combinationsIn(o.byRole).Copy()}
+	return orders{o.byClient.copy(sortedBy(compareConditions)), o.byRole.copy(sortedBy(compareRoles))}
 }
 
-func (o orders) add(combinations []*combination) {
+// update adds combinations (sign 1), or removes them (sign -1).
+func (o orders) update(combinations []*combination, sign int) {
 	var slice yield.Slice
 	for _, c := range combinations {
 		slice.Check()
-		if c.role != roleExempt {
+		switch {
+		case c.role == roleExempt:
+		case sign > 0:
 			combinationsIn(o.byClient).Set(c)
 			combinationsIn(o.byRole).Set(c)
+		default:
+			combinationsIn(o.byClient).Delete(c)
+			combinationsIn(o.byRole).Delete(c)
 		}
-	}
-}
-
-func (o orders) remove(combinations []*combination) {
-	var slice yield.Slice
-	for _, c := range combinations {
-		slice.Check()
-		combinationsIn(o.byClient).Delete(c)
-		combinationsIn(o.byRole).Delete(c)
 	}
 }
 
@@ -160,8 +153,8 @@ type search struct {
 }
 
 func newSearch(o orders, maxCompared int) *search {
-	if o.byClient == nil {
-		o = newOrders()
+	if o == (orders{}) {
+		o = o.copy()
 	}
 	return &search{orders: o, maxCompared: maxCompared, tighter: map[*Rule]bool{}}
 }

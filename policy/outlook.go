@@ -30,10 +30,17 @@ type Outlook struct {
 	Old, New *Rule  // the policy without the change and with it; either may be nil, and both are for a client's anchor
 }
 
+// forecast finds the fates for the undo of an edit.
+type forecast struct {
+	transition
+	detours *detourTable // those that are noted now; may be nil
+}
+
 // Outlooks returns what an undo of e at the time e.At does to the quotas that e has touched. v has the detours,
 // and e makes after of before. undoneBy is the ID of an earlier undo that has brought the counts back, or 0.
 func (v *View) Outlooks(before, after *View, e Edit) (all []Outlook, undoneBy uint64) {
-	all = v.policyOutlooks(before, after, &e)
+	f := forecast{transition{before, after, e}, v.detours}
+	all = f.policyOutlooks()
 	takesAnchors := false
 	for r := range before.From("") {
 		if takesAnchors = r.takesAnchors(); takesAnchors || len(e.Clients) == 0 {
@@ -43,11 +50,11 @@ func (v *View) Outlooks(before, after *View, e Edit) (all []Outlook, undoneBy ui
 	var slice yield.Slice
 	for _, client := range e.Clients {
 		slice.Check()
-		notes := after.clientNotes(before, client, e.At)
+		notes := f.clientNotes(client)
 		if takesAnchors && len(notes) > 0 && notes[0].isAnchor() {
-			all = append(all, Outlook{Fate: v.fateOf(&notes[0], before, &e), Client: client})
+			all = append(all, Outlook{Fate: f.fateOf(&notes[0]), Client: client})
 		}
-		all = append(all, v.planOutlooks(before, after, &e, client, notes)...)
+		all = append(all, f.planOutlooks(client, notes)...)
 	}
 	if v.detours != nil {
 		noted, _ := changesIn(v.detours.changes).Get(e.ID)
@@ -56,53 +63,54 @@ func (v *View) Outlooks(before, after *View, e Edit) (all []Outlook, undoneBy ui
 	return all, undoneBy
 }
 
-// fateOf returns the fate of a count that needs the detour n of e.
-func (v *View) fateOf(n *note, before *View, e *Edit) Fate {
+// fateOf returns the fate of a count that needs the detour n of the edit.
+func (f *forecast) fateOf(n *note) Fate {
 	switch {
-	case v.detours.canUndo(e.ID, e.At) && v.detours.holds(e.ID, n):
+	case f.detours.canUndo(f.edit.ID, f.edit.At) && f.detours.holds(f.edit.ID, n):
 		return FateReturns
-	case n.client != "" && e.creates(before, n.client) && !v.detours.holds(e.ID, n): // an undo keeps its count
+	case n.client != "" && f.creates(n.client) && !f.detours.holds(f.edit.ID, n): // an undo keeps its count
 		return FateNewClient
 	}
 	return FateLost
 }
 
-func (v *View) policyOutlooks(before, after *View, e *Edit) (all []Outlook) {
+func (f *forecast) policyOutlooks() (all []Outlook) {
 	notes := map[[2]string]*note{}
-	for _, n := range after.policyNotes(before, e.Policies) {
+	for _, n := range f.policyNotes() {
 		notes[[2]string{n.from, n.to}] = &n
 	}
 	successors := map[*Rule]bool{}
-	for _, c := range after.quotaChanges(before, e.Policies) {
+	for _, c := range f.quotaChanges() {
 		successors[c.New] = true
 		to := c.Old.keyPrefix
 		if c.Old.movesTo(c.New) {
 			to = c.New.keyPrefix
 		}
 		o := Outlook{Old: c.Old, New: c.New}
-		switch n, effect := notes[[2]string{c.Old.keyPrefix, to}], c.QuotaEffect(after); {
+		switch n, effect := notes[[2]string{c.Old.keyPrefix, to}], c.QuotaEffect(f.after); {
 		case effect == QuotaDeleted:
 			o.Fate = FateUncounted
 		case effect == QuotaMoved && (n == nil || n.from == n.to):
 			o.Fate = FateStays
 		case n != nil:
-			o.Fate = v.fateOf(n, before, e)
+			o.Fate = f.fateOf(n)
 		}
 		all = append(all, o)
 	}
-	for _, name := range e.Policies {
-		reverse := Change{name, after.Get(name), before.Get(name)}
-		if !successors[reverse.Old] && reverse.QuotaEffect(before).EndsCounts() {
+	for _, name := range f.edit.Policies {
+		reverse := Change{name, f.after.Get(name), f.before.Get(name)}
+		if !successors[reverse.Old] && reverse.QuotaEffect(f.before).EndsCounts() {
 			all = append(all, Outlook{Fate: FateEnds, Old: reverse.New, New: reverse.Old})
 		}
 	}
 	return all
 }
 
-// planOutlooks returns the outlooks of the quotas that a client's record has selected only before e. notes are the
-// client's detours.
-func (v *View) planOutlooks(before, after *View, e *Edit, client string, notes []note) (all []Outlook) {
-	for _, reverse := range before.planChanges(after, client, e.At) {
+// planOutlooks returns the outlooks of the quotas that a client's record has selected only before the edit. notes are
+// the client's detours.
+func (f *forecast) planOutlooks(client string, notes []note) (all []Outlook) {
+	undo := transition{f.after, f.before, f.edit}
+	for _, reverse := range undo.planChanges(client) {
 		o := Outlook{Fate: FateStays, Client: client, Old: reverse.New, New: reverse.Old}
 		if !IsQuota(o.Old.Spec) || o.New != nil && o.New.keyPrefix == o.Old.keyPrefix {
 			continue
@@ -110,7 +118,7 @@ func (v *View) planOutlooks(before, after *View, e *Edit, client string, notes [
 		if o.New == nil || !o.New.HasBuckets() {
 			o.Fate = FateUncounted
 		} else if i := slices.IndexFunc(notes, func(n note) bool { return n.from == o.Old.keyPrefix }); i >= 0 {
-			o.Fate = v.fateOf(&notes[i], before, e)
+			o.Fate = f.fateOf(&notes[i])
 		}
 		all = append(all, o)
 	}

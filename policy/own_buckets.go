@@ -62,7 +62,7 @@ func (v *View) OwnBuckets(req *Request) (all []OwnBucket, err error) {
 			all = append(all, own)
 		}
 	}
-	return v.forEachKey(all, deciding)
+	return v.records.forEachKey(all, deciding)
 }
 
 func errTooManyBuckets() error {
@@ -71,10 +71,10 @@ func errTooManyBuckets() error {
 
 // forEachKey repeats the buckets of one API key for the client's other keys, because no condition tells them apart.
 // The first buckets, whose number is deciding, stay in front.
-func (v *View) forEachKey(found []OwnBucket, deciding int) ([]OwnBucket, error) {
+func (r *Records) forEachKey(found []OwnBucket, deciding int) ([]OwnBucket, error) {
 	all := slices.Clone(found[:deciding])
 	for i, own := range found {
-		for _, keyed := range v.withEachKey(own.Rule, own.Request) {
+		for _, keyed := range r.withEachKey(own.Rule, own.Request) {
 			if i >= deciding || keyed != own.Request && *keyed.KeyHash != *own.Request.KeyHash {
 				all = append(all, OwnBucket{own.Rule, keyed, own.AnyTier})
 			}
@@ -90,7 +90,7 @@ func (v *View) forEachKey(found []OwnBucket, deciding int) ([]OwnBucket, error) 
 // of its own, with one of its API keys. Another policy may win over that one. It skips the choices in settled, and
 // adds those that select no bucket.
 func (v *View) possibleBuckets(req *Request, settled map[bucketChoice]bool) iter.Seq2[bucketChoice, OwnBucket] {
-	p, withKey := v.lookup(req), *req
+	p, withKey := v.matcher.lookup(req), *req
 	withKey.KeyHash = cmp.Or(req.KeyHash, v.records.named(req.Client).firstKey())
 	rulesOut := func(x *condition) bool {
 		_, has := req.attr(x.field)
@@ -115,7 +115,7 @@ func (v *View) possibleBuckets(req *Request, settled map[bucketChoice]bool) iter
 			// The text of a pattern matches it, but is no value that selects a bucket.
 			if r.Lacks(named) != "" || !bytes.Equal(r.Bucket(nil, sample), r.Bucket(nil, named)) {
 				settled[choice] = true
-			} else if c.matches(v.lookup(sample)) && !yield(choice, OwnBucket{r, sample, len(sample.Tier) > len(req.Tier)}) {
+			} else if c.matches(v.matcher.lookup(sample)) && !yield(choice, OwnBucket{r, sample, len(sample.Tier) > len(req.Tier)}) {
 				return
 			}
 		}

@@ -118,7 +118,7 @@ func TestLongListAsText(t *testing.T) {
 		}
 	}
 	full := new(View).Set(r)
-	full.longRanges = maxAllPacked
+	full.census.longRanges = maxAllPacked
 	other := *r
 	other.Name = "other"
 	if full.Check(r) != nil || full.Check(&other) == nil {

@@ -75,7 +75,7 @@ func (v *View) ChargedPlan(bucket []byte, by *Ref, spec limit.Spec, end, now int
 	if by.Version > v.newest {
 		p.Awaits = by.Version
 	}
-	about := Request{Client: v.clientOf(bucket)}
+	about := Request{Client: v.records.clientOf(bucket)}
 	record := v.records.named(about.Client)
 	if record != nil {
 		record.applyTo(&about)

@@ -17,7 +17,7 @@ type PlanChanges struct {
 
 // Has reports whether a bucket is among the changes.
 func (c *PlanChanges) Has(bucket []byte) bool {
-	return c.names[string(BucketNameOf(bucket))] || len(c.clients) > 0 && c.clients[string(c.view.clientOf(bucket))]
+	return c.names[string(BucketNameOf(bucket))] || len(c.clients) > 0 && c.clients[string(c.view.records.clientOf(bucket))]
 }
 
 // PlanChangesSince compares v with earlier views. It skips the records and grants whose memory they share, and reads the
@@ -25,7 +25,7 @@ func (c *PlanChanges) Has(bucket []byte) bool {
 func (v *View) PlanChangesSince(earlier ...*View) *PlanChanges {
 	c := &PlanChanges{view: v, names: map[string]bool{}, clients: map[string]bool{}}
 	for _, before := range earlier {
-		if v.seed != before.seed || v.billed.changes != before.billed.changes {
+		if v.matcher.seed != before.matcher.seed || v.billed.changes != before.billed.changes {
 			c.addPolicies(v, before)
 			c.addPolicies(before, v)
 		}
@@ -103,7 +103,7 @@ func (b *billedQuotas) note(r *Rule, sign int) {
 // ChangedPlansBefore reports whether v has changes of quotas, records or grants that an earlier view lacks, and all of them
 // came before the time end.
 func (v *View) ChangedPlansBefore(earlier *View, end int64) bool {
-	return v.seed == earlier.seed && earlier.PlansChangedAt() < v.PlansChangedAt() && v.PlansChangedAt() < end
+	return v.matcher.seed == earlier.matcher.seed && earlier.PlansChangedAt() < v.PlansChangedAt() && v.PlansChangedAt() < end
 }
 
 // PlansChangedAt returns the time of the last change of a quota, a record or a grant, or 0 if that is not known.
@@ -158,7 +158,7 @@ func (v *View) UndonePlan(before *View, bucket []byte, last, next Plan, end int6
 		// If both policies exist before and after the undo, the client has changed its plan by other means.
 		changed := has(u.policies, last.Name) && (last.Name == next.Name || v.Get(last.Name) == nil)
 		returned := has(u.policies, next.Name) && before.Get(next.Name) == nil
-		if changed || returned || has(u.clients, string(v.clientOf(bucket))) {
+		if changed || returned || has(u.clients, string(v.records.clientOf(bucket))) {
 			return true
 		}
 	}

@@ -87,16 +87,16 @@ func (v *View) RequestOf(key []byte, now int64) (about Request, hasRecord bool) 
 		}
 	}
 	if about.Client == nil {
-		about.Client = v.clientOf(key)
+		about.Client = v.records.clientOf(key)
 	}
 	hasRecord = v.Identify(&about)
 	return about, hasRecord
 }
 
 // clientOf returns the client in a bucket's key, or else the one that has its API key. It is empty if there is neither.
-func (v *View) clientOf(bucket []byte) []byte {
+func (r *Records) clientOf(bucket []byte) []byte {
 	if client := perValueOf(bucket, attrClient); client != nil {
 		return client
 	}
-	return []byte(v.records.Holder(string(perValueOf(bucket, PerAPIKey))))
+	return []byte(r.Holder(string(perValueOf(bucket, PerAPIKey))))
 }

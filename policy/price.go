@@ -49,13 +49,13 @@ func checkPrice(p *Policy) error {
 // most specific one applies. If the application may read the path in several ways, the dearest reading counts.
 // A parameter of the query can only raise the price.
 func (v *View) Price(req *Request) *Rule {
-	if len(v.prices.shapes) == 0 {
+	if len(v.matcher.prices.shapes) == 0 {
 		return nil
 	}
-	price := v.priceOfPaths(req)
-	if v.readsQuery {
-		for _, variant := range v.queryVariants(req) {
-			price = dearer(price, v.priceOfPaths(variant))
+	price := v.matcher.priceOfPaths(req)
+	if v.matcher.readsQuery {
+		for _, variant := range v.matcher.queryVariants(req) {
+			price = dearer(price, v.matcher.priceOfPaths(variant))
 		}
 	}
 	return price
@@ -70,20 +70,20 @@ func dearer(price, other *Rule) *Rule {
 }
 
 // priceOfPaths is Price without the query.
-func (v *View) priceOfPaths(req *Request) *Rule {
-	price := v.priceOfPath(req)
+func (m *matcher) priceOfPaths(req *Request) *Rule {
+	price := m.priceOfPath(req)
 	for i := range req.Aliases {
 		// A visitor's header may have chosen the prefix, so that the request's own path has a low price.
-		price = dearer(price, v.priceOfPath(req.as(&req.Aliases[i])))
+		price = dearer(price, m.priceOfPath(req.as(&req.Aliases[i])))
 	}
 	return price
 }
 
 // priceOfPath is priceOfPaths without the aliases.
-func (v *View) priceOfPath(req *Request) *Rule {
+func (m *matcher) priceOfPath(req *Request) *Rule {
 	var p lookup
-	p.init(v, req)
-	price := v.prices.winner(&p)
+	p.init(m, req)
+	price := m.prices.winner(&p)
 	if !req.LoosePath {
 		return price
 	}
@@ -92,7 +92,7 @@ func (v *View) priceOfPath(req *Request) *Rule {
 	for folded, ok := paths.next(buf[:0]); ok; folded, ok = paths.next(buf[:0]) {
 		p.loose, p.folding = true, paths.folding
 		p.path = toLower(folded)
-		other := v.prices.winner(&p)
+		other := m.prices.winner(&p)
 		// A form that keeps empty segments serves only to let * match one. If no ENDPOINT matches it, the path's other
 		// forms have the price. Otherwise a final slash would make a free path cost the default.
 		if p.folding.empty && !p.folding.sent && (other == nil || other.list(attrEndpoint) == nil) {

@@ -48,15 +48,3 @@ func (c Change) QuotaEffect(after *View) QuotaEffect {
 	}
 	return QuotaUnchanged
 }
-
-// countQuota keeps v.quotaEndpoints up to date after r was added (sign 1) or removed (sign -1).
-func (v *View) countQuota(r *Rule, sign int) {
-	if !IsQuota(r.Spec) || r.Per != nil {
-		return
-	}
-	endpoint := ""
-	if values := r.EndpointValues(); len(values) > 0 {
-		endpoint = values[0]
-	}
-	addCount(v.quotaEndpoints, endpoint, sign)
-}

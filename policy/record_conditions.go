@@ -5,7 +5,7 @@ package policy
 func (v *View) UnmetCondition(r *Rule, client string) string {
 	req := &Request{Client: []byte(client)}
 	v.Identify(req)
-	p := v.lookup(req)
+	p := v.matcher.lookup(req)
 	for _, list := range r.lists {
 		if value, _ := p.attr(list[0].field); len(value) > 0 && !list.matches(p) {
 			return list.String()

@@ -6,8 +6,6 @@ import (
 	"iter"
 	"slices"
 	"sync"
-
-	"github.com/tidwall/btree"
 )
 
 // Records is a set of client records and grants. nil is the empty set.
@@ -46,17 +44,14 @@ func lessByName(a, b packedRecord) bool { return bytes.Compare(a.name(), b.name(
 // Copy returns a set with the same contents that may be changed. It copies no record.
 func (r *Records) Copy() *Records {
 	if r == nil {
-		return &Records{
-			names: btree.NewBTreeGOptions(lessByName, btree.Options{NoLocks: true}), seed: maphash.MakeSeed(),
-			grantsByEnd: btree.NewBTreeGOptions(lessByEnd, btree.Options{NoLocks: true}),
-		}
+		r = &Records{seed: maphash.MakeSeed()}
 	}
 	r.copying.Lock()
 	defer r.copying.Unlock()
 	return &Records{
-		names: recordsIn(r.names).Copy(), numbered: r.numbered.copy(), free: r.free, byName: r.byName.copy(), byKey: r.byKey.copy(),
+		names: r.names.copy(), numbered: r.numbered.copy(), free: r.free, byName: r.byName.copy(), byKey: r.byKey.copy(),
 		seed: r.seed, anchored: r.anchored, anchorDeleted: r.anchorDeleted, checksum: r.checksum,
-		grants: r.grants.copy(), grantsByEnd: grantsIn(r.grantsByEnd).Copy(), changedAt: r.changedAt, grantsExpired: r.grantsExpired,
+		grants: r.grants.copy(), grantsByEnd: r.grantsByEnd.copy(), changedAt: r.changedAt, grantsExpired: r.grantsExpired,
 	}
 }
 

@@ -45,7 +45,7 @@ func (v *View) sharing(bucket string) iter.Seq[*Rule] {
 		if r := v.Get(bucket); r != nil && r.HasBuckets() && r.Policy.Bucket == "" && !yield(r) {
 			return
 		}
-		if v.sharers != nil && rulesIn(v.sharers).Len() > 0 {
+		if !v.sharers.isEmpty() {
 			rulesIn(v.sharers).Ascend(sharerKey(bucket, ""), func(_ string, r *Rule) bool { return r.Policy.Bucket == bucket && yield(r) })
 		}
 	}

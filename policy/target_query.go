@@ -44,21 +44,9 @@ func (r *Rule) readerKey(parameter string) string {
 	return parameter + " " + strings.Join(r.queryAttrs, ",") + " "
 }
 
-// noteReader updates v.readers after r was added (sign 1) or removed (sign -1).
-func (v *View) noteReader(r *Rule, sign int) {
-	for _, attr := range r.queryAttrs {
-		if key := r.readerKey(parameterOf(attr)) + r.Name; sign > 0 {
-			rulesIn(v.readers).Set(key, r)
-		} else {
-			rulesIn(v.readers).Delete(key)
-		}
-	}
-	v.readsQuery = rulesIn(v.readers).Len() > 0
-}
-
 // reader returns the first rule with a condition on a parameter whose readerKey is not below from, or nil.
-func (v *View) reader(parameter, from string) (first *Rule) {
-	rulesIn(v.readers).Ascend(from, func(key string, r *Rule) bool {
+func (m *matcher) reader(parameter, from string) (first *Rule) {
+	rulesIn(m.readers).Ascend(from, func(key string, r *Rule) bool {
 		if name, _, _ := strings.Cut(key, " "); name == parameter {
 			first = r
 		}
@@ -68,12 +56,12 @@ func (v *View) reader(parameter, from string) (first *Rule) {
 }
 
 // namedParameters returns the parameters of the request's query on which policies have conditions.
-func (v *View) namedParameters(req *Request) (names []string) {
-	if !v.readsQuery || !req.hasQuery() {
+func (m *matcher) namedParameters(req *Request) (names []string) {
+	if !m.readsQuery || !req.hasQuery() {
 		return nil
 	}
 	for name := range urlpath.Parameters(urlpath.Query(req.Target)) {
-		if v.reader(name, name) != nil && !slices.Contains(names, name) {
+		if m.reader(name, name) != nil && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -82,9 +70,9 @@ func (v *View) namedParameters(req *Request) (names []string) {
 }
 
 // queryVariants returns a result of withParameters for each set of parameters that may add a policy. One may repeat.
-func (v *View) queryVariants(req *Request) (all []*Request) {
-	for _, name := range v.namedParameters(req) {
-		for r := v.reader(name, name); r != nil; r = v.reader(name, r.readerKey(name)+lastKey) {
+func (m *matcher) queryVariants(req *Request) (all []*Request) {
+	for _, name := range m.namedParameters(req) {
+		for r := m.reader(name, name); r != nil; r = m.reader(name, r.readerKey(name)+lastKey) {
 			all = append(all, r.withParameters(req))
 		}
 	}
@@ -104,19 +92,19 @@ func (r *Rule) withParameters(req *Request) *Request {
 }
 
 // resolvePath is Resolve without the query, the exemptions and the aliases.
-func (v *View) resolvePath(p *lookup) []Pick {
-	picks := v.limits.resolve(p, nil)
+func (m *matcher) resolvePath(p *lookup) []Pick {
+	picks := m.limits.resolve(p, nil)
 	if p.LoosePath {
-		return v.addLoosePicks(p, picks, 0)
+		return m.addLoosePicks(p, picks, 0)
 	}
 	return picks
 }
 
 // addQueryPicks appends the picks that the query adds to the others of req, which begin at index first.
-func (v *View) addQueryPicks(req *Request, picks []Pick, first int) []Pick {
+func (m *matcher) addQueryPicks(req *Request, picks []Pick, first int) []Pick {
 	end := len(picks)
-	for _, variant := range v.queryVariants(req) {
-		for _, won := range v.resolvePath(v.lookup(variant)) {
+	for _, variant := range m.queryVariants(req) {
+		for _, won := range m.resolvePath(m.lookup(variant)) {
 			won.Rule = unlessPicked(won.Rule, picks[first:])
 			won.Shadow = unlessPicked(won.Shadow, picks[first:])
 			picks = append(picks, won)
@@ -127,22 +115,22 @@ func (v *View) addQueryPicks(req *Request, picks []Pick, first int) []Pick {
 }
 
 // matchingWithQuery returns the combinations of limits and blocks that match with or without the query. They may repeat.
-func (v *View) matchingWithQuery(p lookup) []*combination {
-	all := v.limits.matching(&p)
-	for _, p.Request = range v.queryVariants(p.Request) {
-		all = append(all, v.limits.matching(&p)...)
+func (m *matcher) matchingWithQuery(p lookup) []*combination {
+	all := m.limits.matching(&p)
+	for _, p.Request = range m.queryVariants(p.Request) {
+		all = append(all, m.limits.matching(&p)...)
 	}
 	return all
 }
 
 // explainQuery returns an Explanation for each pick that the query adds, before exemptions.
-func (v *View) explainQuery(p *lookup) (all []Explanation) {
-	own := v.resolvePath(p)
-	for _, pick := range v.addQueryPicks(p.Request, slices.Clone(own), 0) {
+func (m *matcher) explainQuery(p *lookup) (all []Explanation) {
+	own := m.resolvePath(p)
+	for _, pick := range m.addQueryPicks(p.Request, slices.Clone(own), 0) {
 		if unlessPicked(pick.Rule, own) == nil && unlessPicked(pick.Shadow, own) == nil {
 			continue
 		}
-		all = append(all, explainAdded(pick, v.matchingLoosely(p.Request),
+		all = append(all, explainAdded(pick, m.matchingLoosely(p.Request),
 			"it matches the query, and applies beside any policy that matches without the query"))
 	}
 	return all
@@ -151,20 +139,20 @@ func (v *View) explainQuery(p *lookup) (all []Explanation) {
 // CheckQuery returns an error if a condition on the query would decide whether a policy applies to req, and
 // applications may disagree on that parameter or the query is too long. Refuse such a request. Call it after Recognize.
 func (v *View) CheckQuery(req *Request) error {
-	if !v.readsQuery || req.Target == "" {
+	if !v.matcher.readsQuery || req.Target == "" {
 		return nil
 	}
-	return v.checkQuery(req)
+	return v.matcher.checkQuery(req)
 }
 
-func (v *View) checkQuery(req *Request) (err error) {
+func (m *matcher) checkQuery(req *Request) (err error) {
 	unclear := func(name string) bool {
 		_, _, err := req.parameter(name)
 		return err != nil
 	}
-	if _, unreadable := req.query(); unreadable != nil || slices.ContainsFunc(v.namedParameters(req), unclear) {
-		rulesIn(v.readers).Scan(func(_ string, r *Rule) bool {
-			err = v.checkReader(r, req)
+	if _, unreadable := req.query(); unreadable != nil || slices.ContainsFunc(m.namedParameters(req), unclear) {
+		rulesIn(m.readers).Scan(func(_ string, r *Rule) bool {
+			err = m.checkReader(r, req)
 			return err == nil
 		})
 	}
@@ -172,10 +160,10 @@ func (v *View) checkQuery(req *Request) (err error) {
 }
 
 // checkReader is CheckQuery for one rule.
-func (v *View) checkReader(r *Rule, req *Request) error {
-	applies := v.mayApply(r, req)
+func (m *matcher) checkReader(r *Rule, req *Request) error {
+	applies := m.mayApply(r, req)
 	for i := range req.Aliases {
-		applies = applies || v.mayApply(r, req.as(&req.Aliases[i]))
+		applies = applies || m.mayApply(r, req.as(&req.Aliases[i]))
 	}
 	for _, attr := range r.queryAttrs {
 		if _, sent := req.attr(attr); sent || !applies {
@@ -189,8 +177,8 @@ func (v *View) checkReader(r *Rule, req *Request) error {
 }
 
 // mayApply reports whether r is enforced for req, apart from its conditions on the query and from precedence.
-func (v *View) mayApply(r *Rule, req *Request) bool {
-	p := v.lookup(req)
+func (m *matcher) mayApply(r *Rule, req *Request) bool {
+	p := m.lookup(req)
 	for _, list := range r.lists {
 		matches := slices.Contains(r.queryAttrs, list[0].field) || list.matches(p)
 		if !matches && list[0].field == attrEndpoint && req.LoosePath {
@@ -200,5 +188,5 @@ func (v *View) mayApply(r *Rule, req *Request) bool {
 			return false
 		}
 	}
-	return r.Mode == Enforce && r.appliesTo(req) && (r.HasPrice || liftedBy(v.appendExemptions(p, nil), r) == nil)
+	return r.Mode == Enforce && r.appliesTo(req) && (r.HasPrice || liftedBy(m.appendExemptions(p, nil), r) == nil)
 }

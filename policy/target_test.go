@@ -247,8 +247,8 @@ func TestLookupSkipsOtherScopes(t *testing.T) {
 		texts = append(texts, fmt.Sprintf("p%d SCOPE s%[1]d ENDPOINT /api/r%d/**", i, i/2))
 	}
 	v, req := viewOf(t, texts...), sentTo("/api/r7/x")
-	if hits := v.limits.appendHits(nil, v.lookup(req)); len(v.limits.shapes) != 1 || len(hits) != 2 || charged(v, req) != "p14=c p15=c" {
-		t.Errorf("%d searches find %d groups, and charge %s", len(v.limits.shapes), len(hits), charged(v, req))
+	if hits := v.matcher.limits.appendHits(nil, v.matcher.lookup(req)); len(v.matcher.limits.shapes) != 1 || len(hits) != 2 || charged(v, req) != "p14=c p15=c" {
+		t.Errorf("%d searches find %d groups, and charge %s", len(v.matcher.limits.shapes), len(hits), charged(v, req))
 	}
 }
 

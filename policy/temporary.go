@@ -69,7 +69,7 @@ func (v *View) Active(name string, now int64) *Rule {
 // Temporary iterates over the policies with EXPIRES, in the order in which they expire.
 func (v *View) Temporary() iter.Seq[*Rule] {
 	return func(yield func(*Rule) bool) {
-		if v.byExpiry != nil {
+		if v.Len() > 0 {
 			expiringIn(v.byExpiry).Scan(yield)
 		}
 	}

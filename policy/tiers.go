@@ -45,18 +45,18 @@ const (
 // TierWarnings returns a warning for each tier in changes that no policy names, unless no policy names any.
 // Such a client would silently get the limits of a stranger, or none.
 func (v *View) TierWarnings(changes []RecordChange) (warnings []string) {
-	if v.tiers == nil || countsIn(v.tiers).Len() == 0 {
+	if v.census.tiers.isEmpty() {
 		return nil
 	}
 	var unknown, known []string
 	for i := 0; i < len(changes) && len(unknown) < maxUnknownTiers; i++ {
 		if tier := changes[i].Tier; tier != nil && *tier != "" && !slices.Contains(unknown, *tier) {
-			if _, named := countsIn(v.tiers).Get(strings.ToLower(*tier)); !named {
+			if _, named := countsIn(v.census.tiers).Get(strings.ToLower(*tier)); !named {
 				unknown = append(unknown, *tier)
 			}
 		}
 	}
-	countsIn(v.tiers).Scan(func(tier string, _ int) bool {
+	countsIn(v.census.tiers).Scan(func(tier string, _ int) bool {
 		known = append(known, tier)
 		return len(unknown) > 0 && len(known) < maxKnownTiers
 	})
@@ -68,11 +68,4 @@ func (v *View) TierWarnings(changes []RecordChange) (warnings []string) {
 		warnings = append(warnings, "no policy has the tier "+quote(tier)+rest)
 	}
 	return warnings
-}
-
-// countTiers updates v.tiers after r was added (sign 1) or removed (sign -1).
-func (v *View) countTiers(r *Rule, sign int) {
-	for _, tier := range r.TierValues() {
-		addCount(v.tiers, strings.ToLower(tier), sign)
-	}
 }

@@ -19,10 +19,10 @@ const maxDescribed = 20
 // For a block, it says to which limits the block gives way.
 func Together(set []*Rule) (sentences []string) {
 	set = slices.DeleteFunc(slices.Clone(set), func(r *Rule) bool { return r.role() > roleBlock })
-	s := newSearch(newOrders(), baseCompared)
+	s := newSearch(orders{}, baseCompared)
 	var scopes []string
 	for _, r := range set {
-		s.add(slices.Collect(r.combinations()))
+		s.update(slices.Collect(r.combinations()), 1)
 		if !slices.Contains(scopes, r.Scope) {
 			scopes = append(scopes, r.Scope)
 		}

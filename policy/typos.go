@@ -49,9 +49,9 @@ func (r *Rule) findTypos() (all []Warning) {
 
 // typosFor returns, by scope, the typo warnings of policies that might match the request if they were
 // corrected. It adds no more policies to a scope that has 10 warnings (maxNear).
-func (v *View) typosFor(p *lookup) map[string][]Warning {
+func (s *survey) typosFor(p *lookup) map[string][]Warning {
 	all := map[string][]Warning{}
-	for _, r := range v.survey().withTypos {
+	for _, r := range s.withTypos {
 		scope := r.homeScope()
 		if len(all[scope]) >= maxNear {
 			continue

@@ -10,7 +10,7 @@ const maxUnindexed = 1000
 
 // crowds counts the patterns and ranges that share a place in the index, while policies are changed.
 type crowds struct {
-	view     *View
+	matcher  *matcher
 	replaced func(name string) bool // whether the view's policy of that name is changed or deleted
 	counts   map[crowd]int
 }
@@ -22,10 +22,10 @@ type crowd struct {
 }
 
 func newCrowds(v *View, replaced func(name string) bool) *crowds {
-	if v.names == nil {
-		v = v.copy()
+	if v.Len() == 0 {
+		v = v.copy() // the zero View has no seed
 	}
-	return &crowds{view: v, replaced: replaced, counts: map[crowd]int{}}
+	return &crowds{matcher: &v.matcher, replaced: replaced, counts: map[crowd]int{}}
 }
 
 // add counts c, and returns a warning if that makes its crowd too large. It warns once for each crowd.
@@ -37,10 +37,10 @@ func (all *crowds) add(c *combination) []Warning {
 	if i < 0 || r.Mode == Off {
 		return nil
 	}
-	key := crowd{c.place(all.view.seed, c.endpoint), r.Mode, r.Exempt}
+	key := crowd{c.place(all.matcher.seed, c.endpoint), r.Mode, r.Exempt}
 	n, counted := all.counts[key]
 	if !counted {
-		for _, other := range all.view.indexOf(r).at(&key.place)[r.Mode] {
+		for _, other := range all.matcher.indexOf(r).at(&key.place)[r.Mode] {
 			if !all.replaced(other.rule.Name) {
 				n++
 			}

@@ -3,13 +3,10 @@ package policy
 import (
 	"bytes"
 	"cmp"
-	"hash/maphash"
 	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/tidwall/btree"
 
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
@@ -20,29 +17,17 @@ import (
 type View struct {
 	copying sync.Mutex // copying a B-tree writes to a field of the original that only changes read
 
-	names       ruleTree   // rules by name; nil in the zero View
-	limits      index      // the limits and blocks, by the requests that they match
-	exemptions  index      // likewise; those without a scope are under ""
-	prices      index      // likewise; they have no scope
+	names       ruleTree   // rules by name
+	matcher     matcher    // rules by the requests that they match
 	orders      orders     // for finding conflicts, and the policies of a client
 	byExpiry    expiryTree // the temporary rules in the order of lessByExpiry
 	needAddress ruleTree   // by name; see NeedingAddress
 	sharers     ruleTree   // the rules with BUCKET, by sharerKey
-	tiers       countTree  // how many rules name each tier
-	scopeSizes  countTree  // how many limits and blocks each scope has
-	readers     ruleTree   // the rules with conditions on the query, by readerKey and name
-	readsQuery  bool       // whether there are any
-	peakScopes  int
+	census      census
 	records     *Records
-	uses        usedFields
-	folded      int // number of rules that have folded patterns
-	listed      int // sum of listedCombinations
-	longRanges  int // sum of Rule.longRanges
-	seed        maphash.Seed
 	newest      uint64
 
 	lastReschedule uint64
-	quotaEndpoints countTree    // how many quotas with PER client have each first ENDPOINT, or ""
 	detours        *detourTable // nil if there are none
 
 	billed billedQuotas
@@ -84,7 +69,7 @@ func withoutEmpty(picks []Pick, first int) []Pick {
 
 // Len returns the number of policies.
 func (v *View) Len() int {
-	if v.names == nil {
+	if v.names.isEmpty() {
 		return 0
 	}
 	return rulesIn(v.names).Len()
@@ -92,7 +77,7 @@ func (v *View) Len() int {
 
 // Get returns the policy with the given name, or nil.
 func (v *View) Get(name string) *Rule {
-	if v.names == nil {
+	if v.names.isEmpty() {
 		return nil
 	}
 	rule, _ := rulesIn(v.names).Get(name)
@@ -116,7 +101,7 @@ func (v *View) Newer(bucket []byte, known uint64) *Rule {
 	if r == nil || !r.HasBuckets() || r.Version <= known || cmp.Or(r.sameSince, r.Version) > known {
 		return nil
 	}
-	if r.Policy.Bucket != "" || v.sharer(r.Name, r.Name) != nil || v.isPersonal(r, bucket) {
+	if r.Policy.Bucket != "" || v.sharer(r.Name, r.Name) != nil || v.records.isPersonal(r, bucket) {
 		return nil
 	}
 	return r
@@ -151,7 +136,7 @@ func (v *View) LastReschedule() uint64 {
 // From iterates over the policies in name order, starting at name.
 func (v *View) From(name string) iter.Seq[*Rule] {
 	return func(yield func(*Rule) bool) {
-		if v.names != nil {
+		if !v.names.isEmpty() {
 			rulesIn(v.names).Ascend(name, func(_ string, r *Rule) bool { return yield(r) })
 		}
 	}
@@ -175,15 +160,14 @@ func (v *View) set(r *Rule) {
 		v.lastReschedule = max(v.lastReschedule, r.Version)
 	}
 	if old != nil {
-		v.remove(old)
+		v.update(old, -1)
 		if r.sameRequests(&old.Policy) {
 			same := *r
 			same.sameSince = cmp.Or(old.sameSince, old.Version)
 			r = &same
 		}
 	}
-	rulesIn(v.names).Set(r.Name, r)
-	v.add(r)
+	v.update(r, 1)
 	v.newest = max(v.newest, r.Version)
 }
 
@@ -198,107 +182,48 @@ func (r *Rule) reschedules(old *Rule) bool {
 
 // Delete returns a copy of v without the named policy, or v itself if the policy does not exist.
 func (v *View) Delete(name string) *View {
-	if v.Get(name) == nil {
+	old := v.Get(name)
+	if old == nil {
 		return v
 	}
 	next := v.copy()
-	next.delete(name)
+	next.update(old, -1)
 	return next
-}
-
-// delete removes an existing policy in place. The view must not be shared yet.
-func (v *View) delete(name string) {
-	old, _ := rulesIn(v.names).Delete(name)
-	v.remove(old)
 }
 
 // copy returns a copy-on-write clone of the view.
 func (v *View) copy() *View {
-	if v.names == nil {
-		return &View{
-			names: &btree.Map[string, *Rule]{}, limits: newIndex(), exemptions: newIndex(), seed: maphash.MakeSeed(),
-			orders: newOrders(), byExpiry: btree.NewBTreeGOptions(lessByExpiry, btree.Options{NoLocks: true}),
-			needAddress: &btree.Map[string, *Rule]{}, sharers: &btree.Map[string, *Rule]{}, tiers: &btree.Map[string, int]{},
-			quotaEndpoints: &btree.Map[string, int]{}, prices: newIndex(), scopeSizes: &btree.Map[string, int]{},
-			readers: &btree.Map[string, *Rule]{},
-		}
-	}
 	v.copying.Lock()
 	defer v.copying.Unlock()
 	return &View{
-		names:          rulesIn(v.names).Copy(),
-		byExpiry:       expiringIn(v.byExpiry).Copy(),
-		needAddress:    rulesIn(v.needAddress).Copy(),
-		sharers:        rulesIn(v.sharers).Copy(),
-		tiers:          countsIn(v.tiers).Copy(),
-		scopeSizes:     countsIn(v.scopeSizes).Copy(),
-		readers:        rulesIn(v.readers).Copy(),
-		quotaEndpoints: countsIn(v.quotaEndpoints).Copy(),
-
-		limits: v.limits.copy(), exemptions: v.exemptions.copy(), prices: v.prices.copy(), orders: v.orders.copy(),
-		seed: v.seed, records: v.records, peakScopes: v.peakScopes, readsQuery: v.readsQuery,
-		detours: v.detours, longRanges: v.longRanges, billed: v.billed, undos: v.undos,
-		uses: v.uses, folded: v.folded, listed: v.listed, newest: v.newest, lastReschedule: v.lastReschedule,
+		names: v.names.copy(), matcher: v.matcher.copy(), orders: v.orders.copy(), census: v.census.copy(),
+		byExpiry: v.byExpiry.copy(), needAddress: v.needAddress.copy(), sharers: v.sharers.copy(),
+		records: v.records, newest: v.newest, lastReschedule: v.lastReschedule,
+		detours: v.detours, billed: v.billed, undos: v.undos,
 	}
 }
 
-// indexOf returns the index to which r belongs.
-func (v *View) indexOf(r *Rule) *index {
-	switch {
-	case r.Exempt:
-		return &v.exemptions
-	case r.HasPrice:
-		return &v.prices
-	}
-	return &v.limits
-}
-
-// add inserts r into all indexes except names.
-func (v *View) add(r *Rule) {
+// update adds r to all parts of the view (sign 1), or removes it (sign -1). The view must not be shared yet.
+func (v *View) update(r *Rule, sign int) {
 	combinations := slices.Collect(r.combinations())
-	v.orders.add(combinations)
-	v.indexOf(r).update(v.seed, combinations, true)
-	if r.Temporary() {
-		expiringIn(v.byExpiry).Set(r)
-	}
+	v.names.update(r.Name, r, sign)
+	v.matcher.update(r, combinations, sign)
+	v.orders.update(combinations, sign)
+	v.census.update(r, sign)
+	v.billed.note(r, sign)
 	if r.needsAddress() {
-		rulesIn(v.needAddress).Set(r.Name, r)
+		v.needAddress.update(r.Name, r, sign)
 	}
 	if r.Policy.Bucket != "" {
-		rulesIn(v.sharers).Set(sharerKey(r.Policy.Bucket, r.Name), r)
+		v.sharers.update(sharerKey(r.Policy.Bucket, r.Name), r, sign)
 	}
-	v.summarize(r, 1)
-}
-
-// remove deletes r from all indexes except names.
-func (v *View) remove(r *Rule) {
-	combinations := slices.Collect(r.combinations())
-	v.orders.remove(combinations)
-	v.indexOf(r).update(v.seed, combinations, false)
-	if r.Temporary() {
+	switch {
+	case !r.Temporary():
+	case sign > 0:
+		expiringIn(v.byExpiry).Set(r)
+	default:
 		expiringIn(v.byExpiry).Delete(r)
 	}
-	rulesIn(v.needAddress).Delete(r.Name)
-	rulesIn(v.sharers).Delete(sharerKey(r.Policy.Bucket, r.Name))
-	v.summarize(r, -1)
-}
-
-// summarize updates the view's counts after r was added (sign 1) or removed (sign -1).
-func (v *View) summarize(r *Rule, sign int) {
-	v.listed += sign * r.listedCombinations()
-	v.longRanges += sign * r.longRanges()
-	v.countTiers(r, sign)
-	v.countScope(r, sign)
-	v.noteReader(r, sign)
-	v.countQuota(r, sign)
-	v.billed.note(r, sign)
-	if r.hasFolded() {
-		v.folded += sign
-	}
-	v.uses = usedFields{}
-	v.uses.add(v.limits.shapes)
-	v.uses.add(v.exemptions.shapes)
-	v.uses.add(v.prices.shapes)
 }
 
 // Resolve finds the policies that apply to a request. It appends to picks those of the default scope, the most
@@ -307,17 +232,18 @@ func (v *View) summarize(r *Rule, sign int) {
 // of matching exemptions come last, and what they lift is left out. Resolve does not usually allocate if picks has enough capacity.
 func (v *View) Resolve(req *Request, picks []Pick) []Pick {
 	var p lookup
-	p.init(v, req)
+	m := &v.matcher
+	p.init(m, req)
 	first := len(picks)
-	picks = v.limits.resolve(&p, picks)
+	picks = m.limits.resolve(&p, picks)
 	if req.LoosePath {
-		picks = v.addLoosePicks(&p, picks, first)
+		picks = m.addLoosePicks(&p, picks, first)
 	}
-	if v.readsQuery && req.hasQuery() {
-		picks = v.addQueryPicks(req, picks, first)
+	if m.readsQuery && req.hasQuery() {
+		picks = m.addQueryPicks(req, picks, first)
 	}
-	if len(v.exemptions.shapes) > 0 {
-		picks = v.exempt(&p, picks, first)
+	if len(m.exemptions.shapes) > 0 {
+		picks = m.exempt(&p, picks, first)
 	}
 	if len(req.Aliases) > 0 {
 		picks = v.addAliasPicks(req, picks, first)

@@ -160,7 +160,7 @@ func compareWithScan(t *rapid.T, v *View, all map[string]*Rule, req *Request) {
 		t.Fatalf("explained %q, want %q", got, want)
 	}
 	var names []string
-	p := v.lookup(req)
+	p := v.matcher.lookup(req)
 	for r := range v.From("") {
 		if !all[r.Name].Equal(&r.Policy) || v.Get(r.Name) != r {
 			t.Fatalf("%s differs from the stored rule", r.Name)

@@ -84,7 +84,7 @@ func (v *View) Warnings(r *Rule) []string {
 func (v *View) findWarnings(r *Rule, stored bool) []string {
 	var all []string
 	var combinations []*combination
-	s, scopes := newSearch(v.orders, baseCompared), v.scopes()
+	s, scopes := newSearch(v.orders, baseCompared), v.census.scopes()
 	if stored {
 		s.maxCompared = comparedAgain
 	}
@@ -151,7 +151,7 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 	for _, change := range changes {
 		slice.Check()
 		if change.Old != nil {
-			s.remove(slices.Collect(change.Old.combinations()))
+			s.update(slices.Collect(change.Old.combinations()), -1)
 			replaced[change.Name] = true
 		}
 	}
@@ -168,7 +168,7 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 			twins = appendFirst(twins, firstFound(combinations, s.twinWarnings))
 		}
 		others = append(others, firstFound(combinations, crowds.add)...)
-		s.add(combinations)
+		s.update(combinations, 1)
 	}
 	for _, change := range changes {
 		slice.Check()
