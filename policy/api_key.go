@@ -2,6 +2,7 @@ package policy
 
 import (
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"github.com/rlserver/rlserver/internal/request/apikey"
@@ -48,10 +49,9 @@ func (r *Records) withEachKey(rule *Rule, req *Request) (all []*Request) {
 	if !rule.needsKey(req) {
 		return []*Request{req}
 	}
-	keys := r.named(req.Client).fields().keys
-	for i := 0; i < len(keys); i += hashSize {
+	for key := range slices.Chunk(r.named(req.Client).fields().keys, hashSize) {
 		other := *req
-		other.KeyHash = (*KeyHash)(keys[i:])
+		other.KeyHash = (*KeyHash)(key)
 		all = append(all, &other)
 	}
 	return all

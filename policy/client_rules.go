@@ -25,18 +25,17 @@ func (v *View) ClientRules(req *Request) (all []ClientRule) {
 	if v.Len() == 0 {
 		return nil
 	}
-	p := v.matcher.lookup(req)
 	buckets := map[string]bool{}
 	add := func(r *Rule, req *Request, matches bool) {
 		if key := string(r.Bucket(nil, req)); !buckets[key] && r.limitsOneClient(req) {
 			buckets[key], all = true, append(all, ClientRule{r, req, matches})
 		}
 	}
-	for _, c := range v.matcher.limits.matching(p) {
+	for _, c := range v.matcher.limits.matching(v.matcher.lookup(req)) {
 		add(c.rule, req, true)
 	}
 	examined, done := 0, map[bucketChoice]bool{}
-	for c := range v.combinationsFor(p) {
+	for c := range v.combinationsFor(req) {
 		if examined >= maxClientRules {
 			break
 		}
@@ -59,8 +58,9 @@ func (v *View) ClientRules(req *Request) (all []ClientRule) {
 	return all
 }
 
-// combinationsFor yields the combinations whose CLIENT the request of p meets, or that have none.
-func (v *View) combinationsFor(p *lookup) iter.Seq[*combination] {
+// combinationsFor yields the combinations whose CLIENT req meets, or that have none.
+func (v *View) combinationsFor(req *Request) iter.Seq[*combination] {
+	p := v.matcher.lookup(req)
 	return func(yield func(*combination) bool) {
 		for c := range v.combinationsOf(slices.Insert(p.audiences(), 1, nil)...) {
 			if meets := c.client() == nil || c.client().matches(p); meets && !yield(c) {

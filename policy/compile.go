@@ -2,6 +2,7 @@ package policy
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 	"unicode"
@@ -87,8 +88,10 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 	default:
 		r.Spec, err = bounds.Spec(p.Algorithm, p.Limit, p.Window, p.Burst)
 	}
-	if err != nil {
-		return nil, fromArgError(err)
+	if arg, ok := errors.AsType[*limit.ArgError](err); ok {
+		return nil, &Error{Word: strings.ToUpper(arg.Arg), Msg: arg.Msg}
+	} else if err != nil {
+		return nil, err
 	}
 	for _, step := range []func(*Rule) error{
 		compileCalendar, compileCost, compileConditions, compilePer, compileFair, compileTarget, compilePrefixes,

@@ -26,9 +26,7 @@ func (v *View) AssignBuckets(set []*Rule, keep bool) []*Rule {
 		}
 	}
 	var former, open, others []*Rule
-	var slice yield.Slice
-	for _, c := range v.Diff(set, keep) {
-		slice.Check()
+	for _, c := range paced(v.Diff(set, keep)) {
 		if c.Old.isQuota() {
 			next.update(next.Get(c.Name), -1)
 			former = append(former, c.Old)
@@ -54,15 +52,13 @@ func (v *View) AssignBuckets(set []*Rule, keep bool) []*Rule {
 	slices.SortStableFunc(open, func(a, b *Rule) int { return len(a.list(attrClient)) - len(b.list(attrClient)) })
 	meters := map[string]int{} // saves a large file one search of all policies for each quota without a plan
 	if len(open) > 1 {
-		for _, r := range slices.AppendSeq(slices.Clone(open), next.From("")) {
-			slice.Check()
+		for _, r := range paced(slices.AppendSeq(slices.Clone(open), next.From(""))) {
 			if r.isPlan() {
 				meters[r.meter()]++
 			}
 		}
 	}
-	for _, r := range slices.Concat(open, others) {
-		slice.Check()
+	for _, r := range paced(slices.Concat(open, others)) {
 		var joined *Rule
 		if r.isPlan() && meters[r.meter()] != 1 {
 			joined = next.Joined(r)
@@ -146,13 +142,13 @@ func (v *View) plansFor(r *Rule) (plans []*Rule) {
 		}
 		return len(plans) < enough
 	}
-	req := slices.Collect(r.combinations())[0].sampleOfClient()
+	req := slices.Collect(r.combinations())[0].sampleOfClient("")
 	v.Identify(req)
 	for _, pick := range v.Resolve(req, nil) {
 		add(pick.Rule)
 	}
 	current := len(plans)
-	v.combinationsFor(v.matcher.lookup(req))(func(c *combination) bool { return add(c.rule) })
+	v.combinationsFor(req)(func(c *combination) bool { return add(c.rule) })
 	if len(plans) == 0 {
 		v.From("")(add) // only single clients may have one
 	}
@@ -195,7 +191,7 @@ func (v *View) appliesBeside(r *Rule, bucket string) bool {
 		return false
 	}
 	for c := range r.combinations() {
-		for other := range v.combinationsFor(v.matcher.lookup(c.sampleOfClient())) {
+		for other := range v.combinationsFor(c.sampleOfClient("")) {
 			o := other.rule
 			sameBucket := o.BucketName() == bucket && o.Name != r.Name && o.Mode == Enforce
 			if sameBucket && c.rank() == other.rank() && c.overlaps(other) {
@@ -206,13 +202,12 @@ func (v *View) appliesBeside(r *Rule, bucket string) bool {
 	return false
 }
 
-// sampleOfClient returns a request that meets all conditions of c.
-func (c *combination) sampleOfClient() *Request {
-	req := &Request{}
+// sampleOfClient returns a request that meets all conditions of c. Its client is anyone, unless c names one.
+func (c *combination) sampleOfClient(anyone string) *Request {
 	if client := c.client(); client != nil {
-		req.Client = []byte(client.text)
+		return c.sample(&Request{Client: []byte(client.text)})
 	}
-	return c.sample(req)
+	return c.sample(&Request{Client: []byte(anyone)})
 }
 
 // inBucket returns r with the given BucketName.
@@ -255,5 +250,3 @@ func (r *Rule) meter() string {
 	}
 	return meter
 }
-
-func sorted(values []string) []string { return slices.Sorted(slices.Values(values)) }

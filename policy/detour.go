@@ -127,9 +127,9 @@ func (t *detourTable) notesOf(found []*note, key, name, client []byte) []*note {
 			}
 		}
 	}
-	add(t.lists.at(t.listOf(name)), nil)
+	add(t.lists.at(listOf(t.seed, name)), nil)
 	if len(client) > 0 {
-		add(t.lists.at(t.listOf(client)), client)
+		add(t.lists.at(listOf(t.seed, client)), client)
 	}
 	slices.SortFunc(found, func(a, b *note) int {
 		return cmp.Or(cmp.Compare(b.changeID, a.changeID), cmp.Compare(a.from, b.from), cmp.Compare(a.limit, b.limit))

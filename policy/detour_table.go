@@ -71,11 +71,6 @@ func (t *detourTable) copy() *detourTable {
 	}
 }
 
-func (t *detourTable) listOf(subject []byte) uint32 {
-	list, _ := splitHash(maphash.Bytes(t.seed, subject))
-	return list
-}
-
 func (t *detourTable) mayHaveBucket(bucket []byte, now int64) bool {
 	name, client := subjectsOf(bucket)
 	return t.mayHave(name, client, now)
@@ -87,7 +82,7 @@ func (t *detourTable) mayHave(name, client []byte, now int64) bool {
 
 // has reports whether the list of subject has a note of the client, or with nil, one about all clients.
 func (t *detourTable) has(subject, client []byte) bool {
-	for _, n := range t.lists.at(t.listOf(subject)) {
+	for _, n := range t.lists.at(listOf(t.seed, subject)) {
 		if n.client == string(client) {
 			return true
 		}
@@ -103,7 +98,9 @@ func (t *detourTable) holds(id uint64, n *note) bool {
 	same := func(other *note) bool {
 		return other.changeID == id && other.client == n.client && other.from == n.from && other.to == n.to
 	}
-	lacks := func(subject string) bool { return !slices.ContainsFunc(t.lists.at(t.listOf([]byte(subject))), same) }
+	lacks := func(subject string) bool {
+		return !slices.ContainsFunc(t.lists.at(listOf(t.seed, []byte(subject))), same)
+	}
 	return !slices.ContainsFunc(n.subjects(), lacks)
 }
 
@@ -129,7 +126,7 @@ func (t *detourTable) add(id uint64, at int64, notes []note) {
 
 // list makes n a note of subject, in place of those of its oldest change if it has too many.
 func (t *detourTable) list(subject string, n *note) {
-	i := t.listOf([]byte(subject))
+	i := listOf(t.seed, []byte(subject))
 	list := slices.Concat(t.lists.at(i), []*note{n})
 	isOwn := func(other *note) bool { return other.client == n.client && slices.Contains(other.subjects(), subject) }
 	var ids []uint64
@@ -173,7 +170,7 @@ func (t *detourTable) trim(now int64) {
 		t.count[change.kind()] -= len(change.notes)
 		for _, n := range change.notes {
 			for _, subject := range n.subjects() {
-				i := t.listOf([]byte(subject))
+				i := listOf(t.seed, []byte(subject))
 				t.lists.set(i, slices.DeleteFunc(slices.Clone(t.lists.at(i)), func(n *note) bool { return n.changeID == id }))
 			}
 		}

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
 // Change describes a policy that is added, deleted or modified.
@@ -20,9 +18,7 @@ type Change struct {
 func (v *View) Diff(set []*Rule, keep bool) []Change {
 	var all []Change
 	wanted := map[string]bool{}
-	var slice yield.Slice
-	for _, r := range set {
-		slice.Check()
+	for _, r := range paced(set) {
 		wanted[r.Name] = true
 		if old := v.Get(r.Name); old == nil || !old.Temporary() && !old.Equal(&r.Policy) {
 			all = append(all, Change{r.Name, old, r})
@@ -43,18 +39,15 @@ func (v *View) Diff(set []*Rule, keep bool) []Change {
 // the given version. Apply fails without a partial result if View.Check refuses a change.
 func (v *View) Apply(changes []Change, version uint64) (*View, error) {
 	next := v.copy()
-	var slice yield.Slice
-	for _, change := range changes {
-		slice.Check()
+	for _, change := range paced(changes) {
 		if change.New == nil {
 			next.update(next.Get(change.Name), -1)
 		}
 	}
-	for _, change := range changes {
+	for _, change := range paced(changes) {
 		if change.New == nil {
 			continue
 		}
-		slice.Check()
 		if err := next.census.checkRoom(change.New, next.Get(change.New.Name)); err != nil {
 			return nil, fmt.Errorf("policy %s: %w", change.Name, err)
 		}
@@ -113,9 +106,7 @@ func wordTexts(word Word, p *Policy) (all []string) {
 	if p.ranges.Len() > MaxCombinations {
 		p = p.WithValues(p.ranges.String())
 	}
-	var slice yield.Slice
-	for _, values := range word.Get(p) {
-		slice.Check()
+	for _, values := range paced(word.Get(p)) {
 		text := []string{word.Name}
 		for _, value := range values {
 			if strings.ContainsAny(value, " \"") {
@@ -154,9 +145,13 @@ func listChange(word Word, was, is []string) (parts []string) {
 
 // without returns the texts of all that are not in others.
 func without(all, others []string) []string {
-	sorted := slices.Sorted(slices.Values(others))
-	return slices.DeleteFunc(slices.Clone(all), func(text string) bool {
-		_, found := slices.BinarySearch(sorted, text)
-		return found
-	})
+	others = sorted(others)
+	return slices.DeleteFunc(slices.Clone(all), func(text string) bool { return inSorted(others, text) })
+}
+
+func sorted(values []string) []string { return slices.Sorted(slices.Values(values)) }
+
+func inSorted(sorted []string, value string) bool {
+	_, found := slices.BinarySearch(sorted, value)
+	return found
 }

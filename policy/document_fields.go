@@ -10,7 +10,6 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/internal/base/yamldoc"
-	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
 // readRule compiles the policy in a YAML mapping. On error, line is the line number of the invalid
@@ -165,9 +164,7 @@ func (w *Word) readItems(p *Policy, word string, list *yaml.Node, before ...[]by
 	if len(list.Content) == 0 {
 		return emptyListError(word)
 	}
-	var slice yield.Slice
-	for _, item := range list.Content {
-		slice.Check()
+	for _, item := range paced(list.Content) {
 		if !yamldoc.IsValue(item) || item.Value == "" {
 			return invalidf(word, "must be one value or a list of values; the item in line %d is not a value "+
 				"(put an IPv6 address in quotes)", item.Line)

@@ -8,7 +8,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/rlserver/rlserver/internal/base/yamldoc"
-	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
 // node returns the policy as a YAML mapping, including its version unless that is 0.
@@ -46,9 +45,7 @@ func textNode(value string) *yaml.Node {
 // otherwise a list. A long list has a line for each item, so that a change of it is easy to review.
 func valuesNode(occurrences [][]string) *yaml.Node {
 	list := &yaml.Node{Kind: yaml.SequenceNode}
-	var slice yield.Slice
-	for _, values := range occurrences {
-		slice.Check()
+	for _, values := range paced(occurrences) {
 		list.Content = append(list.Content, textNode(values[len(values)-1]))
 	}
 	switch n := len(list.Content); {
@@ -110,31 +107,23 @@ func WriteJSON(w io.Writer, set []*Rule) error {
 }
 
 func appendJSON(dst []byte, node *yaml.Node) []byte {
-	if node.Kind == yaml.ScalarNode {
-		if node.Tag != "!!str" {
-			return append(dst, node.Value...)
-		}
+	brackets := "[]"
+	switch {
+	case node.Tag == "!!str":
 		return yamldoc.AppendJSONString(dst, node.Value)
+	case node.Kind == yaml.ScalarNode:
+		return append(dst, node.Value...)
+	case node.Kind == yaml.MappingNode:
+		brackets = "{}"
 	}
-	if node.Kind == yaml.SequenceNode {
-		dst = append(dst, '[')
-		var slice yield.Slice
-		for i, item := range node.Content {
-			slice.Check()
-			if i > 0 {
-				dst = append(dst, ", "...)
-			}
-			dst = appendJSON(dst, item)
-		}
-		return append(dst, ']')
-	}
-	dst = append(dst, '{')
-	for i := 0; i < len(node.Content); i += 2 {
-		if i > 0 {
+	dst = append(dst, brackets[0])
+	for i, item := range paced(node.Content) {
+		if node.Kind == yaml.MappingNode && i%2 == 1 {
+			dst = append(dst, ": "...)
+		} else if i > 0 {
 			dst = append(dst, ", "...)
 		}
-		dst = append(appendJSON(dst, node.Content[i]), ": "...)
-		dst = appendJSON(dst, node.Content[i+1])
+		dst = appendJSON(dst, item)
 	}
-	return append(dst, '}')
+	return append(dst, brackets[1])
 }

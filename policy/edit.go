@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -53,9 +52,7 @@ func (v *View) MovesCounts(before *View, e Edit) bool {
 // notes returns the detours of the edit.
 func (t *transition) notes() []note {
 	notes := t.policyNotes()
-	var slice yield.Slice
-	for _, client := range t.edit.Clients {
-		slice.Check()
+	for _, client := range paced(t.edit.Clients) {
 		if !t.creates(client) {
 			notes = append(notes, t.clientNotes(client)...)
 		}

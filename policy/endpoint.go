@@ -23,6 +23,7 @@ type pattern struct {
 const (
 	oneSegment  = "*"
 	anySegments = "**"
+	anyRest     = "/" + anySegments
 )
 
 // The segments that routers write for ** and for *, such as {path...} and :id. None has a * or becomes a partial
@@ -39,7 +40,7 @@ func withWildcards(path string) string {
 	if !strings.ContainsAny(path, ":{<[") {
 		return path
 	}
-	segments := strings.Split(restParameter.ReplaceAllString(path, "/"+anySegments), "/")
+	segments := strings.Split(restParameter.ReplaceAllString(path, anyRest), "/")
 	for i, segment := range segments {
 		if segmentParameter.MatchString(segment) {
 			segments[i] = oneSegment
@@ -212,11 +213,4 @@ func leadingSegments(path []byte, n int) ([]byte, bool) {
 		}
 	}
 	return path[:end], true
-}
-
-// prefix returns the pattern's path up to the first wildcard segment. Every matching path starts
-// with this prefix.
-func (p *pattern) prefix() string {
-	text, _ := leadingSegments([]byte(p.path), p.literals)
-	return string(text)
 }

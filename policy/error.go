@@ -4,9 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
-
-	"github.com/rlserver/rlserver/limit"
 )
 
 // Error describes an invalid option of a policy. All validation errors have this type.
@@ -27,14 +24,6 @@ func invalidf(word, format string, args ...any) error {
 func aboutValue(err error, value string) error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		e.value = value
-	}
-	return err
-}
-
-// fromArgError converts a *limit.ArgError to an *Error. It returns other errors unchanged.
-func fromArgError(err error) error {
-	if arg, ok := errors.AsType[*limit.ArgError](err); ok {
-		return &Error{Word: strings.ToUpper(arg.Arg), Msg: arg.Msg}
 	}
 	return err
 }

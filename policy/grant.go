@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
-	"hash/maphash"
 	"iter"
 	"slices"
 	"strings"
@@ -112,18 +111,13 @@ func (r *Records) Grants(client string) (all []Grant) {
 	if r == nil {
 		return nil
 	}
-	for _, g := range r.grants.at(r.grantList([]byte(client))) {
+	for _, g := range r.grants.at(listOf(r.seed, []byte(client))) {
 		if g.Client == client {
 			all = append(all, g)
 		}
 	}
 	slices.SortFunc(all, func(a, b Grant) int { return strings.Compare(a.Bucket, b.Bucket) })
 	return all
-}
-
-func (r *Records) grantList(client []byte) uint32 {
-	list, _ := splitHash(maphash.Bytes(r.seed, client))
-	return list
 }
 
 // AllGrants iterates over the grants in the order in which they end.
@@ -144,7 +138,7 @@ func (r *Records) grant(rule *Rule, client []byte) (_ Grant, ok bool) {
 }
 
 func (r *Records) findGrant(client []byte, bucket string) (_ Grant, ok bool) {
-	list := r.grants.at(r.grantList(client))
+	list := r.grants.at(listOf(r.seed, client))
 	for i := range list {
 		if g := &list[i]; g.Client == string(client) && g.Bucket == bucket {
 			return *g, true
@@ -154,7 +148,7 @@ func (r *Records) findGrant(client []byte, bucket string) (_ Grant, ok bool) {
 }
 
 func (r *Records) deleteGrant(g Grant) {
-	list := r.grantList([]byte(g.Client))
+	list := listOf(r.seed, []byte(g.Client))
 	r.grants.set(list, slices.DeleteFunc(slices.Clone(r.grants.at(list)), func(other Grant) bool { return other == g }))
 	grantsIn(r.grantsByEnd).Delete(g)
 	r.checksum -= g.hash()
@@ -171,7 +165,7 @@ func (r *Records) SetGrant(g Grant) (previous int64, err error) {
 		r.deleteGrant(old)
 	}
 	if g.Units > 0 {
-		list := r.grantList([]byte(g.Client))
+		list := listOf(r.seed, []byte(g.Client))
 		r.grants.set(list, slices.Concat(r.grants.at(list), []Grant{g}))
 		grantsIn(r.grantsByEnd).Set(g)
 		r.checksum += g.hash()

@@ -76,11 +76,8 @@ func (p *Pick) rival(r *Rule) *Rule {
 // leastRequest returns a request of a proxy that matches c, and as little else as possible.
 func (c *combination) leastRequest(now int64) *Request {
 	const unnamed = "\x00" // no policy can have this value
-	req := c.sample(&Request{Client: []byte(unnamed), Now: now})
-	if client := c.client(); client != nil {
-		req.Client = []byte(client.text)
-	}
-	const anyRest = "/" + anySegments
+	req := c.sampleOfClient(unnamed)
+	req.Now = now
 	tooDeep := strings.Repeat("/"+unnamed, maxSegments+1) // only ** matches it
 	req.Endpoint = []byte(strings.Replace(cmp.Or(string(req.Endpoint), anyRest), anyRest, tooDeep, 1))
 	if req.Tier == nil && c.rule.CountsBy(attrTier) {

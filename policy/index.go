@@ -37,9 +37,7 @@ func (x *index) copy() index { return index{x.groups.copy(), x.shapes, x.generat
 // under its folded endpoints.
 func placesOf(seed maphash.Seed, combinations []*combination) map[place][]*combination {
 	all := make(map[place][]*combination, len(combinations))
-	var slice yield.Slice
-	for _, c := range combinations {
-		slice.Check()
+	for _, c := range paced(combinations) {
 		forms := []*pattern{c.endpoint}
 		if !c.rule.Exempt {
 			forms = c.endpoint.appendFolded(forms)

@@ -3,8 +3,6 @@ package policy
 import (
 	"slices"
 	"strings"
-
-	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
 // ClientValues returns Client and Clients as one list, or nil if the policy matches any client. The
@@ -80,9 +78,7 @@ func compileConditions(r *Rule) error {
 
 func compileAttrs(r *Rule) error {
 	byName := map[string][]string{}
-	var slice yield.Slice
-	for _, attr := range r.Attrs {
-		slice.Check()
+	for _, attr := range paced(r.Attrs) {
 		byName[attr.Name] = append(byName[attr.Name], attr.Pattern)
 	}
 	if len(byName) > maxAttrs {
@@ -114,9 +110,7 @@ func (r *Rule) addList(field string, values []string) (distinct []string, _ erro
 		return nil, emptyListError(word)
 	}
 	seen := make(map[string]bool, min(len(values), MaxCombinations))
-	var slice yield.Slice
-	for _, value := range values {
-		slice.Check()
+	for _, value := range paced(values) {
 		if !seen[value] {
 			seen[value], distinct = true, append(distinct, value)
 		}
@@ -126,8 +120,7 @@ func (r *Rule) addList(field string, values []string) (distinct []string, _ erro
 			len(distinct), n, MaxCombinations)
 	}
 	list := make(conditionList, len(distinct))
-	for i, value := range distinct {
-		slice.Check()
+	for i, value := range paced(distinct) {
 		var err error
 		if list[i], err = newCondition(field, value); err != nil {
 			return nil, aboutValue(err, value)

@@ -81,7 +81,7 @@ func (t *transition) quotasAtRisk(ctx context.Context) map[string][]string {
 // quotasHiddenBy returns the names of the quotas that r may hide from a client.
 func (t *transition) quotasHiddenBy(r *Rule, client string) map[string]bool {
 	names := map[string]bool{}
-	for c := range t.before.combinationsFor(t.before.matcher.lookup(&Request{Client: []byte(client)})) {
+	for c := range t.before.combinationsFor(&Request{Client: []byte(client)}) {
 		if c.rule.enforcesQuota() && c.rule.mayLoseTo(r) {
 			names[c.rule.Name] = true
 		}

@@ -20,7 +20,7 @@ func (v *View) MovesDate(c *RecordChange) bool {
 		return false
 	}
 	seen := map[*Rule]bool{}
-	for combination := range v.combinationsFor(v.matcher.lookup(&Request{Client: []byte(c.Name)})) {
+	for combination := range v.combinationsFor(&Request{Client: []byte(c.Name)}) {
 		r := combination.rule
 		if !r.takesAnchors() || seen[r] {
 			continue

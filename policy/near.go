@@ -29,7 +29,11 @@ func (s *survey) nearMisses(p *lookup, loose []Explanation) map[string][]NearMis
 	near := map[string][]NearMiss{}
 	for _, m := range all {
 		if scope := m.rule.homeScope(); len(near[scope]) < maxNear {
-			near[scope] = append(near[scope], NearMiss{m.rule, m.rule.conditionText(m.attr)})
+			missed := "PER " + m.attr
+			if list := m.rule.list(m.attr); list != nil {
+				missed = list.String()
+			}
+			near[scope] = append(near[scope], NearMiss{m.rule, missed})
 		}
 	}
 	return near
@@ -97,12 +101,4 @@ func (r *Rule) Needs() []string {
 		}
 	}
 	return slices.Compact(needs)
-}
-
-// conditionText returns the rule's condition on an attribute, such as "TIER gold" or "PER region".
-func (r *Rule) conditionText(attr string) string {
-	if list := r.list(attr); list != nil {
-		return list.String()
-	}
-	return "PER " + attr
 }

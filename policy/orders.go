@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-
-	"github.com/rlserver/rlserver/internal/base/yield"
 )
 
 // role groups the policies that conflict with others in the same way.
@@ -109,9 +107,7 @@ func (o orders) copy() orders {
 
 // update adds combinations (sign 1), or removes them (sign -1).
 func (o orders) update(combinations []*combination, sign int) {
-	var slice yield.Slice
-	for _, c := range combinations {
-		slice.Check()
+	for _, c := range paced(combinations) {
 		switch {
 		case c.role == roleExempt:
 		case sign > 0:

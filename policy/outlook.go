@@ -1,10 +1,6 @@
 package policy
 
-import (
-	"slices"
-
-	"github.com/rlserver/rlserver/internal/base/yield"
-)
+import "slices"
 
 // This file says what the undo of a change does to the counts of quotas. It compares the detours that edit.go
 // finds for the change with those that are still noted.
@@ -47,9 +43,7 @@ func (v *View) Outlooks(before, after *View, e Edit) (all []Outlook, undoneBy ui
 			break
 		}
 	}
-	var slice yield.Slice
-	for _, client := range e.Clients {
-		slice.Check()
+	for _, client := range paced(e.Clients) {
 		notes := f.clientNotes(client)
 		if takesAnchors && len(notes) > 0 && notes[0].isAnchor() {
 			all = append(all, Outlook{Fate: f.fateOf(&notes[0]), Client: client})

@@ -42,7 +42,6 @@ func (p *pattern) overlaps(o *pattern) bool {
 		return false
 	}
 	// Each of a and b is empty, or the slash before its next segment and the rest.
-	const anyRest = "/" + anySegments
 	a, b := p.path, o.path
 	for a != "" && b != "" && a != anyRest && b != anyRest {
 		x, _, _ := strings.Cut(a[1:], "/")

@@ -97,7 +97,7 @@ func (v *View) possibleBuckets(req *Request, settled map[bucketChoice]bool) iter
 		return has && x.field != attrEndpoint && !x.matches(p)
 	}
 	return func(yield func(bucketChoice, OwnBucket) bool) {
-		for c := range v.combinationsFor(p) {
+		for c := range v.combinationsFor(req) {
 			r, choice := c.rule, c.bucketChoice()
 			if settled[choice] || slices.ContainsFunc(c.conditions, rulesOut) {
 				continue

@@ -131,10 +131,7 @@ func (v *View) withPlanEdit(before *View, e Edit) *View {
 		undos = nil
 	}
 	if e.Undoes != 0 && e.At-e.UndoesAt <= CountsKeptFor {
-		undos = &undoList{
-			policies: slices.Sorted(slices.Values(e.Policies)), clients: slices.Sorted(slices.Values(e.Clients)),
-			at: e.At, undoesAt: e.UndoesAt, earlier: undos,
-		}
+		undos = &undoList{policies: sorted(e.Policies), clients: sorted(e.Clients), at: e.At, undoesAt: e.UndoesAt, earlier: undos}
 	}
 	if undos == v.undos && v.billed == before.billed {
 		return v
@@ -147,18 +144,14 @@ func (v *View) withPlanEdit(before *View, e Edit) *View {
 // UndonePlan reports whether an undo since the view before has taken the plan last from a bucket, in favor of next.
 // The undone change must be from before the time end.
 func (v *View) UndonePlan(before *View, bucket []byte, last, next Plan, end int64) bool {
-	has := func(sorted []string, name string) bool {
-		_, found := slices.BinarySearch(sorted, name)
-		return found
-	}
 	for u := v.undos; u != nil && u != before.undos; u = u.earlier {
 		if u.undoesAt >= end {
 			continue
 		}
 		// If both policies exist before and after the undo, the client has changed its plan by other means.
-		changed := has(u.policies, last.Name) && (last.Name == next.Name || v.Get(last.Name) == nil)
-		returned := has(u.policies, next.Name) && before.Get(next.Name) == nil
-		if changed || returned || has(u.clients, string(v.records.clientOf(bucket))) {
+		changed := inSorted(u.policies, last.Name) && (last.Name == next.Name || v.Get(last.Name) == nil)
+		returned := inSorted(u.policies, next.Name) && before.Get(next.Name) == nil
+		if changed || returned || inSorted(u.clients, string(v.records.clientOf(bucket))) {
 			return true
 		}
 	}

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"hash/maphash"
 	"iter"
 	"slices"
 )
@@ -69,6 +70,12 @@ type indexItem struct{ tag, number uint32 }
 
 // splitHash returns the list and the tag of a hash.
 func splitHash(hash uint64) (list, tag uint32) { return uint32(hash >> 48), uint32(hash) }
+
+// listOf returns the list of a subject in a table without tags.
+func listOf(seed maphash.Seed, subject []byte) uint32 {
+	list, _ := splitHash(maphash.Bytes(seed, subject))
+	return list
+}
 
 // find returns the first number with the hash that is wanted. wanted may also get a few other numbers.
 func (x *recordIndex) find(hash uint64, wanted func(number uint32) bool) (number uint32, ok bool) {

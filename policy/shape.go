@@ -30,19 +30,9 @@ func (s *shape) hashesFields() bool {
 }
 
 func (s *shape) compare(o *shape) int {
-	return cmp.Or(strings.Compare(s.attrs, o.attrs),
-		cmp.Compare(s.endpoint, o.endpoint), compareBool(s.client, o.client), compareBool(s.tier, o.tier),
-		strings.Compare(s.searched, o.searched), compareBool(s.byRange, o.byRange))
-}
-
-func compareBool(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case b:
-		return -1
-	}
-	return 1
+	return cmp.Or(strings.Compare(s.attrs, o.attrs), cmp.Compare(s.endpoint, o.endpoint),
+		cmp.Compare(rank(o.client), rank(s.client)), cmp.Compare(rank(o.tier), rank(s.tier)),
+		strings.Compare(s.searched, o.searched), cmp.Compare(rank(o.byRange), rank(s.byRange)))
 }
 
 // salt returns the initial hash value for the keys of the shape's groups.
@@ -73,7 +63,8 @@ func (c *combination) place(seed maphash.Seed, endpoint *pattern) place {
 			if at.endpoint = endpoint.literals; endpoint.exact() {
 				at.endpoint = wholeEndpoint
 			}
-			hashed = append(hashed, endpoint.prefix())
+			start, _ := leadingSegments([]byte(endpoint.path), endpoint.literals) // every matching path has it
+			hashed = append(hashed, string(start))
 			continue
 		case x.form != textForm:
 			continue

@@ -224,7 +224,7 @@ var restOfPath = regexp.MustCompile(`/(\.\*|\*\w+|:\w+[*+]|[{[][^/]*(\.\*|\*\w|\
 // suggestedPath returns a path with wildcards in place of regular expressions and the parameters of a route.
 func suggestedPath(path string) string {
 	path = strings.ReplaceAll(strings.ReplaceAll(path, "[^/]", "[]"), `\.`, ".")
-	path = restOfPath.ReplaceAllString(strings.TrimSuffix(path, "{$}"), "/"+anySegments)
+	path = restOfPath.ReplaceAllString(strings.TrimSuffix(path, "{$}"), anyRest)
 	segments := strings.Split(path, "/")
 	for i, segment := range segments {
 		switch {

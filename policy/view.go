@@ -145,9 +145,7 @@ func (v *View) From(name string) iter.Seq[*Rule] {
 // Set returns a copy of v with the rules added. Each rule replaces any policy with the same name.
 func (v *View) Set(rules ...*Rule) *View {
 	next := v.copy()
-	var slice yield.Slice
-	for _, r := range rules {
-		slice.Check()
+	for _, r := range paced(rules) {
 		next.set(r)
 	}
 	return next
@@ -249,4 +247,17 @@ func (v *View) Resolve(req *Request, picks []Pick) []Pick {
 		picks = v.addAliasPicks(req, picks, first)
 	}
 	return picks
+}
+
+// paced iterates over items as background work, which yields the CPU regularly. No decision may wait for the loop.
+func paced[T any](items []T) iter.Seq2[int, T] {
+	return func(use func(int, T) bool) {
+		var slice yield.Slice
+		for i, item := range items {
+			slice.Check()
+			if !use(i, item) {
+				return
+			}
+		}
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -112,9 +111,7 @@ func (v *View) findWarnings(r *Rule, stored bool) []string {
 
 // firstFound returns the warnings about the first combination that has any.
 func firstFound(combinations []*combination, find func(*combination) []Warning) []Warning {
-	var slice yield.Slice
-	for _, c := range combinations {
-		slice.Check()
+	for _, c := range paced(combinations) {
 		if found := find(c); found != nil {
 			return found
 		}
@@ -147,9 +144,7 @@ func (v *View) Conflicts(changes []Change) []Warning {
 
 func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 	s, replaced := newSearch(v.copy().orders, maxCompared), map[string]bool{}
-	var slice yield.Slice
-	for _, change := range changes {
-		slice.Check()
+	for _, change := range paced(changes) {
 		if change.Old != nil {
 			s.update(slices.Collect(change.Old.combinations()), -1)
 			replaced[change.Name] = true
@@ -157,21 +152,20 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 	}
 	crowds := newCrowds(v, func(name string) bool { return replaced[name] })
 	var twins, tighter, others []Warning
-	for _, change := range changes {
-		slice.Check()
+	for _, change := range paced(changes) {
 		r := change.New
 		if r == nil {
 			continue
 		}
 		combinations := slices.Collect(r.combinations())
 		if len(twins) < maxWarnings {
-			twins = appendFirst(twins, firstFound(combinations, s.twinWarnings))
+			found := firstFound(combinations, s.twinWarnings)
+			twins = append(twins, found[:min(len(found), 1)]...)
 		}
 		others = append(others, firstFound(combinations, crowds.add)...)
 		s.update(combinations, 1)
 	}
-	for _, change := range changes {
-		slice.Check()
+	for _, change := range paced(changes) {
 		r := change.New
 		if r == nil {
 			continue
@@ -193,8 +187,6 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 	others = append(others, s.changedStackWarnings(changes, maxCompared)...)
 	return slices.Concat(twins, tighter, others[:min(len(others), maxWarnings)])
 }
-
-func appendFirst(all, found []Warning) []Warning { return append(all, found[:min(len(found), 1)]...) }
 
 // twinWarnings warns if c and another policy match the same requests, so that only one of them applies.
 func (s *search) twinWarnings(c *combination) (all []Warning) {

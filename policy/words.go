@@ -8,7 +8,6 @@ import (
 
 	"github.com/rlserver/rlserver/internal/base/calendar"
 	"github.com/rlserver/rlserver/internal/base/input"
-	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -221,9 +220,7 @@ func attrWord() Word {
 				return nil
 			}
 			var all [][]string
-			var slice yield.Slice
-			for _, attr := range p.Unpacked().Attrs {
-				slice.Check()
+			for _, attr := range paced(p.Unpacked().Attrs) {
 				all = append(all, []string{attr.Name, attr.Pattern})
 			}
 			return all

@@ -53,17 +53,11 @@ func (n *node) shown(key string) string {
 }
 
 // Secrets returns, in any order, the values in d whose keys look like those of secrets. A pattern is no secret.
-func (d *Domain) Secrets() []string { return d.root.appendSecrets(nil) }
-
-func (l level) appendSecrets(secrets []string) []string {
-	for key, s := range l {
-		secret := input.IsSecret(key)
-		for value, n := range s.byValue {
-			if secret && value != "" && !strings.Contains(value, "*") {
-				secrets = append(secrets, value)
-			}
-			secrets = n.children.appendSecrets(secrets)
+func (d *Domain) Secrets() (secrets []string) {
+	d.root.walk(func(key string, n *node) {
+		if n.value != "" && !strings.Contains(n.value, "*") && input.IsSecret(key) {
+			secrets = append(secrets, n.value)
 		}
-	}
+	})
 	return secrets
 }

@@ -55,27 +55,28 @@ type writes struct {
 	grants   []policy.Grant
 }
 
-func (w *writes) add(e Edit, v Value) error {
-	switch key := e.Key; key.Kind {
+func (w *writes) add(e Edit, v Value) (err error) {
+	switch e.Kind {
 	case Policy:
-		return w.addPolicy(key.Name, v, w.state.rangesAfter(e))
+		change := policy.Change{Name: e.Name, Old: w.state.Policies.Get(e.Name)}
+		if v != nil {
+			change.New, err = compilePolicy(e.Name, v, w.state.rangesAfter(e))
+		}
+		w.policies = append(w.policies, change)
 	case Domain:
-		return w.addDomain(key.Name, v)
+		w.domains[e.Name] = nil
+		if v != nil {
+			w.domains[e.Name], err = envoyconfig.Compile(v.text(textWord))
+		}
 	case Record:
-		return w.addRecord(key.Name, v)
+		err = w.addRecord(e.Name, v)
 	case Grant:
-		return w.addGrant(key, v)
+		grant := policy.Grant{Client: e.Name, Bucket: e.In, From: w.now, End: v.expires()}
+		grant.Units, err = strconv.ParseInt(cmp.Or(v.text(unitsWord), "0"), 10, 64)
+		w.grants = append(w.grants, grant)
 	default:
-		return errReset
+		err = errReset
 	}
-}
-
-func (w *writes) addPolicy(name string, v Value, ranges *rangeset.Set) (err error) {
-	change := policy.Change{Name: name, Old: w.state.Policies.Get(name)}
-	if v != nil {
-		change.New, err = compilePolicy(name, v, ranges)
-	}
-	w.policies = append(w.policies, change)
 	return err
 }
 
@@ -107,14 +108,6 @@ func compilePolicy(name string, v Value, ranges *rangeset.Set) (*policy.Rule, er
 // must apply an entry identically, so the bounds that flags set are checked before the entry is proposed.
 func CompileStored(p policy.Policy) (*policy.Rule, error) {
 	return policy.Recompile(p, limit.Bounds{MaxLog: limit.MaxUnits})
-}
-
-func (w *writes) addDomain(name string, v Value) (err error) {
-	w.domains[name] = nil
-	if v != nil {
-		w.domains[name], err = envoyconfig.Compile(v.text(textWord))
-	}
-	return err
 }
 
 func (w *writes) newDomains(version uint64) *envoyconfig.Set {
@@ -161,13 +154,6 @@ func (w *writes) addRecord(name string, v Value) error {
 	}
 	w.records = append(w.records, c)
 	return nil
-}
-
-func (w *writes) addGrant(key Key, v Value) error {
-	units, err := strconv.ParseInt(cmp.Or(v.text(unitsWord), "0"), 10, 64)
-	grant := policy.Grant{Client: key.Name, Bucket: key.In, Units: units, From: w.now, End: v.expires()}
-	w.grants = append(w.grants, grant)
-	return err
 }
 
 func (w *writes) newRecords(version uint64) (*policy.Records, error) {

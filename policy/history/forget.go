@@ -20,5 +20,3 @@ func (l *Log) Forget(id uint64) (found bool) {
 	}
 	return found
 }
-
-func (c Change) isForgotten() bool { return strings.HasSuffix(c.Action, forgottenMark) }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 )
 
@@ -16,7 +17,7 @@ var (
 
 // Irreversible returns one of these reasons, or nil if c can be undone.
 func (c Change) Irreversible() error {
-	if c.isForgotten() {
+	if strings.HasSuffix(c.Action, forgottenMark) {
 		return ErrForgotten
 	}
 	for _, p := range c.parts {
