@@ -145,3 +145,40 @@ func BucketNameOf(bucket []byte) []byte {
 	r := wire.NewReader(bucket)
 	return r.Bytes()
 }
+
+// ParseBucket splits a result of Rule.Bucket into the policy's BucketName, the names of its PER
+// attributes, and their values. If the key was cut short, complete is false, the last value may be
+// cut too, and there may be fewer values than names.
+func ParseBucket(key []byte) (name string, per, values []string, complete bool) {
+	r := wire.NewReader(key)
+	text := func() string {
+		n := r.Uvarint()
+		s := string(r.Take(int(min(n, uint64(r.Len())))))
+		r.Require(uint64(len(s)) == n)
+		return s
+	}
+	name = text()
+	for n := r.Uvarint(); n > 0 && r.Err() == nil; n-- {
+		per = append(per, text())
+	}
+	for len(values) < len(per) && r.Err() == nil {
+		values = append(values, text())
+	}
+	return name, per, values, r.Err() == nil
+}
+
+// earlyDivisor is the divisor of a bucket's available units that gives the most units in doubt.
+const earlyDivisor = 8
+
+// MayChargeEarly reports whether the bucket may be charged for req before the request's other buckets are known
+// to allow it. available is the number of units that the bucket has before the charge. inDoubt is the number of
+// units of earlier such charges that may yet be given back.
+//
+// The bucket must have ample room: at most an eighth of its units may be in doubt afterwards. And a give-back must
+// leave no trace, which rules out a request ID, a place in a queue, and a penalty that the missing units could start.
+func (a *Ask) MayChargeEarly(req limit.Request, available, inDoubt int64) bool {
+	if req.ID != 0 || a.Penalty != 0 || !a.Spec.Algorithm.Refunds() {
+		return false
+	}
+	return (inDoubt+a.Request(req).Cost)*earlyDivisor <= available+inDoubt
+}

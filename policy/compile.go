@@ -5,10 +5,12 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/rlserver/rlserver/internal/base/calendar"
+	"github.com/rlserver/rlserver/internal/base/input"
 	"github.com/rlserver/rlserver/limit"
 )
 
@@ -252,4 +254,55 @@ func spellingOfName(word, name string) string {
 // policies whose buckets it would share.
 func (v *View) Check(r *Rule) error {
 	return cmp.Or(v.census.checkRoom(r, v.Get(r.Name)), r.checkSharing(v.sharer(r.BucketName(), r.Name)), v.checkFairBursts(r))
+}
+
+// compilePenalty validates PENALTY.
+func compilePenalty(r *Rule) error {
+	if r.Penalty != 0 && r.Algorithm == limit.Concurrency {
+		return invalidf("PENALTY", "cannot be used with ALGO concurrency, where a denial only means that earlier requests are still running")
+	}
+	return checkDuration("PENALTY", r.Penalty)
+}
+
+// Bounds on a policy with PREFETCH.
+const (
+	maxPrefetchWindow = int64(time.Minute)
+	// prefetchParts is how many times a request's cost must fit into the burst for it to use prefetched units.
+	prefetchParts = 100
+)
+
+// Prefetches reports whether a request with this cost may use units that were charged in advance.
+func (r *Rule) Prefetches(cost int64) bool {
+	return r.Prefetch && cost > 0 && cost <= r.Spec.Burst/prefetchParts
+}
+
+// compilePrefetch refuses PREFETCH where it would have no effect, or would break the promise of another option.
+func compilePrefetch(r *Rule) error {
+	switch {
+	case !r.Prefetch:
+		return nil
+	case r.Algorithm != limit.TokenBucket:
+		return invalidf("PREFETCH", "needs ALGO token-bucket, got %s", r.Algorithm)
+	case r.Window > maxPrefetchWindow:
+		return invalidf("PREFETCH", "needs a WINDOW of at most 1m, got %s", r.WindowText())
+	case r.Spec.Burst < prefetchParts:
+		return invalidf("PREFETCH", "needs a BURST, which is LIMIT by default, of at least %d; got %d", prefetchParts, r.Spec.Burst)
+	case r.Penalty != 0:
+		return invalidf("PREFETCH", "cannot be used with PENALTY, because units that nobody has used could start the penalty")
+	case r.Strict():
+		return invalidf("PREFETCH", "cannot be used with ONLOSS empty, because it lets a burst exceed the limit")
+	case r.Mode == Shadow:
+		return invalidf("PREFETCH", "cannot be used with MODE shadow, for which no request waits")
+	}
+	return nil
+}
+
+// checkAttrValue is checkText for the value of the named attribute. Its error does not quote a secret.
+func checkAttrValue(word, name, value string, least int) error {
+	err := checkText(word, value, least, MaxValue)
+	if err != nil && input.IsSecret(name) {
+		return invalidf(word, "must be %d to %d bytes of printable text, got %d bytes that may be a secret",
+			least, MaxValue, len(value))
+	}
+	return err
 }

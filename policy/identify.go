@@ -3,7 +3,9 @@ package policy
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/hex"
 	"slices"
+	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/calendar"
 	"github.com/rlserver/rlserver/internal/base/wire"
@@ -12,7 +14,7 @@ import (
 	"github.com/rlserver/rlserver/limit"
 )
 
-// This file applies a client's record to a request, and its anchor and grant to a bucket.
+// This file applies a client's record to a request, and its anchor, grant and API key to a bucket.
 
 // Records returns the client records and grants, which may be nil. They must not be changed.
 func (v *View) Records() *Records { return v.records }
@@ -199,4 +201,65 @@ func (r *Records) isPersonal(rule *Rule, bucket []byte) bool {
 	_, granted := r.grant(rule, client)
 	spec, _ := r.anchoredSpec(rule, client)
 	return granted || spec != rule.Spec
+}
+
+// UnmetCondition returns a condition of r that no request of the client can meet, such as "TIER free", or
+// "" if there is none. The client's name and what its record has are the same in all its requests.
+func (v *View) UnmetCondition(r *Rule, client string) string {
+	req := &Request{Client: []byte(client)}
+	v.Identify(req)
+	p := v.matcher.lookup(req)
+	for _, list := range r.lists {
+		if value, _ := p.attr(list[0].field); len(value) > 0 && !list.matches(p) {
+			return list.String()
+		}
+	}
+	return ""
+}
+
+// PerAPIKey in PER gives each API key of a record its own bucket. It stands for Request.KeyHash, unless the request
+// has an attribute of that name. A bucket's key then has "sha256:" and the hash in hex.
+const PerAPIKey = "api_key"
+
+const keyValueSize = len(apikey.HashPrefix) + 2*hashSize
+
+// hasKeyFor reports whether the API key stands in for a PER attribute that the request lacks.
+func (q *Request) hasKeyFor(name string) bool { return name == PerAPIKey && q.KeyHash != nil }
+
+// appendKeyValue appends what stands for an API key in the key of a bucket.
+func appendKeyValue(dst []byte, hash *KeyHash) []byte {
+	return hex.AppendEncode(append(dst, apikey.HashPrefix...), hash[:])
+}
+
+// Holder returns the client whose API key a value of PER api_key stands for, or "".
+func (r *Records) Holder(value string) string {
+	digits, isHash := strings.CutPrefix(value, apikey.HashPrefix)
+	if !isHash {
+		return ""
+	}
+	hash, err := ParseKeyHash(digits)
+	if err != nil {
+		return ""
+	}
+	name, _ := r.Owner(hash)
+	return name
+}
+
+// needsKey reports whether the bucket of r depends on req.KeyHash.
+func (r *Rule) needsKey(req *Request) bool {
+	_, sent := req.attr(PerAPIKey)
+	return !sent && r.CountsBy(PerAPIKey)
+}
+
+// withEachKey returns a copy of req for each API key of its client if rule needs one, and otherwise only req.
+func (r *Records) withEachKey(rule *Rule, req *Request) (all []*Request) {
+	if !rule.needsKey(req) {
+		return []*Request{req}
+	}
+	for key := range slices.Chunk(r.named(req.Client).fields().keys, hashSize) {
+		other := *req
+		other.KeyHash = (*KeyHash)(key)
+		all = append(all, &other)
+	}
+	return all
 }

@@ -250,3 +250,135 @@ func (p *pattern) appendFilled(dst []byte, folded *pattern, path []byte) []byte 
 	}
 	return dst
 }
+
+// folding says how a folded path was made.
+type folding struct {
+	reading urlpath.Reading
+	empty   bool // it has kept its empty segments
+	sent    bool // it comes from Request.SentPaths
+}
+
+// matches reports whether a method and a folded path in lower case match p.
+func (f folding) matches(p *pattern, method, path []byte) bool {
+	folded := p.foldedBy(f.reading)
+	switch {
+	case !f.empty:
+		return folded.matches(method, path, false)
+	case strings.HasSuffix(p.path, "/") && p.matches(method, path, false):
+		return true // a router prefers /items/ to /items/*
+	case !f.sent && folded.matches(method, path, false):
+		return false // otherwise /api/** would apply to /api/login/, beside the policy for /api/login
+	}
+	return folded.matches(method, path, true)
+}
+
+// foldedPaths lists the folded forms of a request's path, and then of its SentPaths. A path has up to three
+// in each reading: without its empty segments, with them, and with all but a final one. It is not an iter.Seq,
+// because the buffer of next would then escape to the heap.
+type foldedPaths struct {
+	folding // of the last result of next
+
+	req  *Request
+	done int // the paths that have no form left
+	step int // the forms of the current path that next has tried
+}
+
+// next appends the next form to buf, without changing its case. It returns false after the last one.
+func (f *foldedPaths) next(buf []byte) ([]byte, bool) {
+	const withoutEmpty, withEmpty, withoutFinal, forms = 0, 1, 2, 3
+	for f.done <= len(f.req.SentPaths) {
+		_, path := splitEndpoint(f.req.Endpoint)
+		if f.done > 0 {
+			path = f.req.SentPaths[f.done-1]
+		}
+		readings := int(urlpath.Distinct(path))
+		form := f.step / readings
+		if form == forms || !bytes.HasPrefix(path, []byte("/")) {
+			f.done, f.step = f.done+1, 0
+			continue
+		}
+		f.folding = folding{reading: urlpath.Reading(f.step % readings), empty: form != withoutEmpty, sent: f.done > 0}
+		f.step++
+		if form == withoutEmpty {
+			folded := f.reading.Append(buf, path)
+			if readings == 1 && len(folded) == len(path) && len(path) > 1 { // the usual path has no other form
+				f.done, f.step = f.done+1, 0
+			}
+			return folded, true
+		}
+		folded := f.reading.AppendWithEmpty(buf, path)
+		shorter, final := bytes.CutSuffix(folded, []byte("/"))
+		switch inner := bytes.Contains(folded, []byte("//")); {
+		case form == withEmpty && (inner || final):
+			return folded, true
+		case form == withoutFinal && inner && final:
+			return shorter, true
+		}
+	}
+	return nil, false
+}
+
+// Alias is another path of a request, such as /login for /api/login if the application is served below /api.
+// Its fields mean what they do in a Request.
+type Alias struct {
+	Endpoint    []byte
+	SentPaths   [][]byte
+	UncleanPath bool
+}
+
+// as returns q with the path of alias.
+func (q *Request) as(alias *Alias) *Request {
+	other := *q
+	other.Endpoint = alias.Endpoint
+	other.SentPaths = alias.SentPaths
+	other.UncleanPath = alias.UncleanPath
+	other.Aliases = nil
+	return &other
+}
+
+// addAliasPicks adds Loose picks to the other picks of req, which begin at index first. They have the policies
+// that apply to an alias, unless they match the request's own path, which has then decided whether they apply.
+// An exemption of one path thus lifts no policy that only another matches.
+func (v *View) addAliasPicks(req *Request, picks []Pick, first int) []Pick {
+	var added []Pick
+	own := v.matcher.matchingWithQuery(*v.matcher.lookup(req))
+	onlyNew := func(r *Rule) *Rule {
+		if slices.ContainsFunc(own, func(c *combination) bool { return c.rule == r }) {
+			return nil
+		}
+		return unlessPicked(unlessPicked(r, picks[first:]), added)
+	}
+	for i := range req.Aliases {
+		for _, won := range v.Resolve(req.as(&req.Aliases[i]), nil) {
+			if rule, shadow := onlyNew(won.Rule), onlyNew(won.Shadow); rule != nil || shadow != nil {
+				added = append(added, Pick{Scope: won.Scope, Rule: rule, Shadow: shadow, Loose: true})
+			}
+		}
+	}
+	end := len(picks)
+	for end > first && picks[end-1].Exempt != nil {
+		end--
+	}
+	chargeOnce(req, picks[first:end], added)
+	return withoutEmpty(slices.Insert(picks, end, added...), first)
+}
+
+// explainAliases returns an Explanation for each pick of req that only an alias adds.
+func (v *View) explainAliases(req *Request) (all []Explanation) {
+	if len(req.Aliases) == 0 {
+		return nil
+	}
+	own := v.Resolve(req.as(&Alias{req.Endpoint, req.SentPaths, req.UncleanPath}), nil)
+	for _, pick := range v.Resolve(req, nil) {
+		if !pick.Loose || slices.Contains(own, pick) {
+			continue
+		}
+		var matching []*combination
+		for i := range req.Aliases {
+			matching = append(matching, v.matcher.matchingLoosely(req.as(&req.Aliases[i]))...)
+		}
+		all = append(all, explainAdded(pick, matching,
+			"it matches an alias of the path, and applies beside any policy that matches the path itself"))
+	}
+	return all
+}

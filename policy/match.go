@@ -1,7 +1,11 @@
 package policy
 
 import (
+	"hash/maphash"
+	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/rlserver/rlserver/internal/base/address"
 )
@@ -115,4 +119,29 @@ func globMatches(pattern string, value []byte) bool {
 		}
 	}
 	return strings.Trim(pattern[p:], "*") == ""
+}
+
+// hashTier hashes a request's tier in lower case. Tiers match in any case, because records and policies often come
+// from different hands.
+func hashTier(seed maphash.Seed, tier []byte) uint64 {
+	if !slices.ContainsFunc(tier, func(c byte) bool { return c >= 'A' && c <= 'Z' || c >= utf8.RuneSelf }) {
+		return maphash.Bytes(seed, tier)
+	}
+	lower := make([]byte, 0, 64)
+	for _, c := range string(tier) {
+		lower = utf8.AppendRune(lower, unicode.ToLower(c))
+	}
+	return maphash.Bytes(seed, lower)
+}
+
+// spelledTier returns a tier as the rule's TIER spells it, so that PER tier has one bucket for all spellings.
+func (r *Rule) spelledTier(tier []byte) []byte {
+	list := r.list(attrTier)
+	if slices.ContainsFunc(list, func(x condition) bool { return x.text == string(tier) }) {
+		return tier
+	}
+	if i := slices.IndexFunc(list, func(x condition) bool { return strings.EqualFold(x.text, string(tier)) }); i >= 0 {
+		return []byte(list[i].text)
+	}
+	return tier
 }

@@ -1,6 +1,13 @@
 package policy
 
-import "github.com/rlserver/rlserver/limit"
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/rlserver/rlserver/internal/base/calendar"
+	"github.com/rlserver/rlserver/limit"
+)
 
 // QuotaWindow is the shortest window of a quota: a day, in nanoseconds.
 const QuotaWindow int64 = limit.QuotaTTL
@@ -47,4 +54,87 @@ func (c Change) QuotaEffect(after *View) QuotaEffect {
 		return QuotaRescheduled
 	}
 	return QuotaUnchanged
+}
+
+// MovesDate reports whether a valid change gives an existing record other billing dates in a quota that can apply to it.
+func (v *View) MovesDate(c *RecordChange) bool {
+	record := v.records.named([]byte(c.Name))
+	if record == nil || c.Delete || c.Anchor == nil && !c.Replace {
+		return false
+	}
+	from, to := string(record.fields().anchor), ""
+	if c.Anchor != nil {
+		to, _ = normalAnchor(*c.Anchor) // Check has accepted it
+	}
+	if from == to {
+		return false
+	}
+	seen := map[*Rule]bool{}
+	for combination := range v.combinationsFor(&Request{Client: []byte(c.Name)}) {
+		r := combination.rule
+		if !r.takesAnchors() || seen[r] {
+			continue
+		}
+		seen[r] = true
+		if !calendar.SameDates(r.Months, cmp.Or(from, r.Anchor), cmp.Or(to, r.Anchor)) && v.UnmetCondition(r, c.Name) == "" {
+			return true
+		}
+	}
+	return false
+}
+
+// unlimited is the value of OVERAGE that stands for limit.UnlimitedOverage.
+const unlimited = "unlimited"
+
+func overageWord() Word {
+	return Word{
+		Name: "OVERAGE", Field: "overage", Values: 1, Number: true,
+		Help: "is how many units a client may use beyond a quota's LIMIT. The value is a number or `" + unlimited + "`",
+		Set: func(p *Policy, values [][]byte) error {
+			if strings.EqualFold(string(values[0]), unlimited) {
+				p.Overage = limit.UnlimitedOverage
+				return nil
+			}
+			n, err := strconv.ParseInt(string(values[0]), 10, 64)
+			if err != nil || n < 0 || n > limit.MaxUnits {
+				return invalidf("OVERAGE", "must be an integer between 0 and %d, or %s, got %s", int64(limit.MaxUnits), unlimited, quote(values[0]))
+			}
+			p.Overage = n
+			return nil
+		},
+		Get: func(p *Policy) [][]string {
+			if p.Overage == limit.UnlimitedOverage {
+				return [][]string{{unlimited}}
+			}
+			return valueIf(p.Overage != 0, strconv.FormatInt(p.Overage, 10))
+		},
+	}
+}
+
+// compileOverage adds OVERAGE to the spec. It refuses the word where its units could not be billed.
+func compileOverage(r *Rule) error {
+	switch most := limit.MaxUnits - r.Limit; {
+	case r.Overage == 0:
+		return nil
+	case r.Algorithm != limit.FixedWindow:
+		return invalidf("OVERAGE", "needs ALGO fixed-window, the only algorithm whose windows can be billed; got %s", r.Algorithm)
+	case !KeepsPrevious(r.Spec):
+		return invalidf("OVERAGE", "needs a WINDOW of 1d or more, because a shorter one is not kept after its end; got %s", r.WindowText())
+	case r.Overage < limit.UnlimitedOverage || r.Overage > most:
+		return invalidf("OVERAGE", "must be between 0 and %d with this LIMIT, or %s, got %d", most, unlimited, r.Overage)
+	case r.Strict():
+		return invalidf("OVERAGE", "cannot be used with ONLOSS empty, which would bill units that nobody has used")
+	case r.Overage == limit.UnlimitedOverage && r.Penalty != 0:
+		return invalidf("OVERAGE", "cannot be %s with PENALTY, because no request would start the penalty", unlimited)
+	}
+	r.Spec = r.Spec.WithOverage(r.Overage)
+	return nil
+}
+
+// PerWindow returns the units per window that replies and headers report: LIMIT and OVERAGE together.
+func (r *Rule) PerWindow() int64 { return r.Limit + r.Spec.Overage() }
+
+// allowsLess reports whether r denies sooner than other, or else includes fewer units.
+func (r *Rule) allowsLess(other *Rule) bool {
+	return r.PerWindow() < other.PerWindow() || r.PerWindow() == other.PerWindow() && r.Limit < other.Limit
 }

@@ -174,3 +174,6 @@ func (r *Rule) abandonedWarnings(old *Rule) []Warning {
 		"its bucket changes from %s to %s, so the units that clients have used and their grants no longer count; "+
 			"to keep them, give the policies BUCKET %[1]s", old.BucketName(), r.BucketName()))}
 }
+
+// HasSharedBucket reports whether another policy charges the buckets of r too.
+func (v *View) HasSharedBucket(r *Rule) bool { return v.sharer(r.BucketName(), r.Name) != nil }

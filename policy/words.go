@@ -279,3 +279,20 @@ func flagWord(name, help string, field func(*Policy) *bool) Word {
 		},
 	}
 }
+
+func penaltyWord() Word {
+	return Word{
+		Name: "PENALTY", Field: "penalty", Values: 1,
+		Help: "is a duration from 1ms to 366d. Once a request exceeds the limit, the bucket denies all requests for " +
+			"that long",
+		Set: func(p *Policy, values [][]byte) error {
+			d, ok := parseDuration(values[0])
+			if !ok {
+				return invalidf("PENALTY", "must be 1ms to 366d in whole milliseconds, such as 30s, 15m or a number of seconds, got %s", quote(values[0]))
+			}
+			p.Penalty = d
+			return nil
+		},
+		Get: func(p *Policy) [][]string { return valueIf(p.Penalty != 0, limit.FormatWindow(p.Penalty)) },
+	}
+}

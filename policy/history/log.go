@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/yield"
@@ -257,4 +258,67 @@ func (l *Log) previous(id uint64) (_ Change, ok bool) {
 		}
 	}
 	return l.Get(highest)
+}
+
+// class is a group of changes with bounds of its own, so that frequent changes do not push out rare ones. The
+// numbers are stored on disk.
+type class uint8
+
+const (
+	lists    class = iota // blocks, temporary policies, and new values in a list of clients or attributes
+	settings              // other policies, and domains
+	clients               // records and grants
+	quotaResets
+	otherResets
+	classCount
+)
+
+// bounds limits a class. One change cannot take all of its bytes.
+type bounds struct{ changes, bytes, bytesOfOne int }
+
+func (c class) bounds() bounds {
+	return [...]bounds{
+		lists:       {2000, 12 << 20, 8 << 20},
+		settings:    {2000, 12 << 20, 8 << 20},
+		clients:     {10_000, 48 << 20, 32 << 20},
+		quotaResets: {2000, 2 << 20, 1 << 20},
+		otherResets: {1000, 2 << 20, 1 << 20},
+	}[c]
+}
+
+func (e Edit) class() class {
+	if e.Kind == Record || e.Kind == Grant {
+		return clients
+	}
+	before, after := e.Values()
+	passing := func(v Value) bool { return v == nil || v.text(limitWord) == "0" || v.expires() != 0 }
+	noList := func(word string) bool {
+		was, is := len(before.field(word).Texts), len(after.field(word).Texts)
+		return word != clientWord && !strings.HasPrefix(word, attrPrefix) || min(was, is) == 0 ||
+			max(was, is) == 1 && !before.isPacked() && !after.isPacked()
+	}
+	words := slices.DeleteFunc(differingWords(before, after), func(word string) bool { return word == packedWord })
+	if passing(before) && passing(after) || len(words) > 0 && !slices.ContainsFunc(words, noList) {
+		return lists
+	}
+	return settings
+}
+
+// forgottenMark ends the action of a change whose edits were removed. It is stored on disk.
+const forgottenMark = " (forgotten)"
+
+// Forget removes the edits of a change with their names and values, and reports whether there is such a change.
+// Its origin and the number of its edits stay.
+func (l *Log) Forget(id uint64) (found bool) {
+	for c := range classCount {
+		if p := l.part(c, id); p != nil {
+			rest := *p
+			rest.shorten(0)
+			rest.origin.Action = strings.TrimSuffix(p.origin.Action, forgottenMark) + forgottenMark
+			rest.origin.Batch = "" // so that no later write joins it
+			l.put(&rest)
+			found = true
+		}
+	}
+	return found
 }
