@@ -60,8 +60,8 @@ func (t *transition) notes() []note {
 	return notes
 }
 
-// creates reports whether the edit adds a client that is new. That has no counts to lose, and a first import should not
-// slow its decisions.
+// creates reports whether the edit adds a client that is new. That has no counts to lose, and a first import should
+// not slow its decisions.
 func (t *transition) creates(client string) bool {
 	return t.edit.Undoes == 0 && t.before.records.named([]byte(client)) == nil
 }

@@ -25,7 +25,7 @@ func scanMisses(v *View, p *lookup) map[string][]NearMiss {
 
 // scanTakeovers returns the names of all policies that would replace the one of applying.
 func scanTakeovers(v *View, p *lookup, applying *combination) (names []string) {
-	for c := range v.combinationsFor(p) {
+	for c := range v.combinationsFor(p.Request) {
 		if c.role == roleLimit && c.rule != applying.rule && c.rule.queryAttrs == nil && c.replaces(applying) && c.leftOut(p) != nil {
 			names = append(names, c.rule.Name)
 		}

@@ -32,11 +32,7 @@ func (s *survey) nearMisses(p *lookup, loose []Explanation) map[string][]NearMis
 	near := map[string][]NearMiss{}
 	for _, m := range all {
 		if scope := m.rule.homeScope(); len(near[scope]) < maxNear {
-			missed := "PER " + m.attr
-			if list := m.rule.list(m.attr); list != nil {
-				missed = list.String()
-			}
-			near[scope] = append(near[scope], NearMiss{m.rule, missed})
+			near[scope] = append(near[scope], NearMiss{m.rule, m.rule.conditionText(m.attr)})
 		}
 	}
 	return near
@@ -104,6 +100,14 @@ func (r *Rule) Needs() []string {
 		}
 	}
 	return slices.Compact(needs)
+}
+
+// conditionText returns the rule's condition on an attribute, such as "TIER gold" or "PER region".
+func (r *Rule) conditionText(attr string) string {
+	if list := r.list(attr); list != nil {
+		return list.String()
+	}
+	return "PER " + attr
 }
 
 // maxSurveyed is the most policies, and the most combinations, that Explain searches for those that almost match.
