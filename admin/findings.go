@@ -27,10 +27,12 @@ func (f *findings) report(needsAttention bool, topic, node, problem, action stri
 	*f = append(*f, adminapi.Finding{Topic: topic, Node: node, Problem: problem, Action: action, Note: !needsAttention})
 }
 
-// add adds a finding that needs attention, and note one that needs none.
+// add adds a finding that needs attention.
 func (f *findings) add(topic, node, problem, action string) {
 	f.report(true, topic, node, problem, action)
 }
+
+// note adds a finding that needs no attention.
 func (f *findings) note(topic, node, problem, action string) {
 	f.report(false, topic, node, problem, action)
 }
