@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/policy"
@@ -180,4 +181,111 @@ func (c *Core) warnOfRecords(warnings []string) {
 	for _, warning := range warnings {
 		c.Log.Warn("a client's record may not work as intended", "warning", warning)
 	}
+}
+
+// RecordPage is a part of the records that a caller sees and a filter matches.
+type RecordPage struct {
+	Records         []policy.Record
+	Next            string // the first name of the next page; empty on the last
+	Matching, Total int64  // on all pages; Total ignores the filter
+}
+
+// ListRecords returns up to count of this node's records, beginning at the name from. Each word of filter
+// must occur in the name, the tier or an attribute's name=value, in any case.
+func (c *Core) ListRecords(ctx context.Context, caller Caller, filter, from string, count int) (p RecordPage, _ error) {
+	if err := caller.Check("rl.client.list"); err != nil {
+		return p, err
+	}
+	records, words := c.View().Records(), strings.Fields(strings.ToLower(filter))
+	start, all := "", len(words) == 0 && caller.Sees("")
+	if all { // nothing needs counting
+		start = from
+	}
+	var slice yield.Slice
+	for record := range records.From(start) {
+		slice.Check()
+		if all && p.Next != "" || ctx.Err() != nil {
+			break
+		}
+		if !caller.Sees(record.Name) {
+			continue
+		}
+		p.Total++
+		if len(words) > 0 && !hasWords(&record, words) {
+			continue
+		}
+		p.Matching++
+		switch {
+		case record.Name < from:
+		case len(p.Records) < count:
+			p.Records = append(p.Records, record)
+		case p.Next == "":
+			p.Next = record.Name
+		}
+	}
+	if all {
+		p.Total = int64(records.Len())
+		p.Matching = p.Total
+	}
+	if ctx.Err() != nil {
+		return RecordPage{}, errorf(Unavailable, "searching the records took too long; rlserver clients export prints them all")
+	}
+	return p, nil
+}
+
+func hasWords(record *policy.Record, words []string) bool {
+	fields := []string{record.Name, record.Tier}
+	for name, value := range record.Attrs {
+		fields = append(fields, name+"="+value)
+	}
+	text := strings.ToLower(strings.Join(fields, " "))
+	return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(text, word) })
+}
+
+// Granted is the outcome of a grant.
+type Granted struct {
+	policy.Grant
+
+	Previous int64 // the units of the grant that it replaced
+	Warnings []string
+}
+
+// Grant grants units to a client in a policy or a shared bucket.
+// Unless shown is nil, the current grant must have these units, which a form has shown; 0 means none.
+func (c *Core) Grant(caller Caller, client, name string, units int64, shown *int64, done func(Granted, error)) {
+	a := c.beginFor(caller, Grant, client)
+	run(a, caller.CheckName(client), done, func(view *policy.View, done func(Granted, error)) error {
+		grant, err := view.NewGrant(client, name, units, c.Now())
+		if err := cmp.Or(caller.refuseKeysInGrant(view, client, units), err); err != nil {
+			return &Error{Invalid, err}
+		}
+		a.attrs = []any{"client", display.Readable(client), "bucket", display.Readable(grant.Bucket), "units", units}
+		if current := grantedUnits(view, client, grant.Bucket, grant.From); shown != nil && *shown != current {
+			return errorf(WrongVersion, "the grant has changed to %s units since the page was loaded, "+
+				"so check it and try again", display.Count(current))
+		}
+		a.stores().Records.SetGrant(grant, func(previous int64, err error) {
+			result := Granted{grant, previous, view.GrantWarnings(grant)}
+			if err == nil {
+				WarnOfPolicy(c.Log, name, result.Warnings...)
+			}
+			done(result, err)
+		})
+		return nil
+	})
+}
+
+// currentGrants returns the grants of a client that have not ended at now.
+func currentGrants(view *policy.View, client string, now int64) []policy.Grant {
+	return slices.DeleteFunc(view.Records().Grants(client), func(g policy.Grant) bool { return g.End <= now })
+}
+
+// grantedUnits returns the units of a client's grant in a bucket, or 0 if it has none at now.
+func grantedUnits(view *policy.View, client, bucket string, now int64) int64 {
+	for _, g := range currentGrants(view, client, now) {
+		if g.Bucket == bucket {
+			return g.Units
+		}
+	}
+	return 0
 }

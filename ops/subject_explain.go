@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,6 +12,10 @@ import (
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/ops/adminapi"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/policy/envoyconfig"
+	"github.com/rlserver/rlserver/report/activity"
+	"github.com/rlserver/rlserver/report/bucketname"
+	"github.com/rlserver/rlserver/report/denylog"
 	"github.com/rlserver/rlserver/report/display"
 )
 
@@ -302,4 +307,132 @@ func (q *inquiry) queryOf(r *foundRow) string {
 		return search{Key: r.Name.Bucket}.query()
 	}
 	return search{Policy: r.Name.Policy, Bucket: r.Name.Bucket}.query()
+}
+
+// The status page shows the first hashDigits of each of a record's first topShown key hashes.
+const hashDigits = 8
+
+// recordRows describes the record of a client, and its grants that have not ended at now.
+func recordRows(view *policy.View, client string, now int64) (rows []adminapi.RecordRow) {
+	add := func(name, value string) {
+		if value != "" {
+			rows = append(rows, adminapi.RecordRow{Name: name, Value: display.Readable(value)})
+		}
+	}
+	if record, ok := view.Records().Get(client); ok {
+		add("tier", record.Tier)
+		for _, name := range slices.Sorted(maps.Keys(record.Attrs)) {
+			add("attribute", name+"="+record.Attrs[name])
+		}
+		add("anchor", record.Anchor)
+		add("API keys", describeKeys(record.Keys))
+	}
+	for _, g := range currentGrants(view, client, now) {
+		add("grant", display.Grant(g.Units, g.Bucket, g.End))
+	}
+	return rows
+}
+
+func describeKeys(keys []policy.KeyHash) string {
+	if len(keys) == 0 {
+		return "none"
+	}
+	var starts []string
+	for _, key := range keys[:min(len(keys), topShown)] {
+		starts = append(starts, key.String()[:hashDigits]+"…")
+	}
+	return fmt.Sprintf("%d, with SHA-256 %s", len(keys), strings.Join(starts, " "))
+}
+
+// findDenials fills q.denials, after find. It does not wait again for the nodes that report lacks.
+func (q *inquiry) findDenials(report *activity.Report) {
+	ids := q.deniedAs()
+	if len(ids) == 0 {
+		return
+	}
+	runs, missing := q.core.Denials(ids, report.Missing)
+	for _, r := range denylog.Merge(runs) {
+		ofDomain := strings.HasPrefix(r.Policy, envoyconfig.NamePrefix)
+		if ofDomain && !q.caller.Sees("") || q.kind == kindKey && r.Policy != "" {
+			continue
+		}
+		q.denials = append(q.denials, adminapi.Denials{
+			Policy: display.Readable(cmp.Or(r.Policy, keyPolicy)), Fallback: r.Fallback,
+			FirstMS: r.First / 1e6, LastMS: r.Last / 1e6, Count: r.Count,
+		})
+	}
+	if missing = append(missing, report.Missing...); len(missing) > 0 {
+		slices.Sort(missing)
+		q.notes = append(q.notes, "Recent denials are missing from "+display.Readable(display.List(missing, topShown))+
+			": no answer.")
+	}
+	q.noteLatestStart(report.Health)
+}
+
+// noteLatestStart says since when the denials are complete. A gateway has passed its own on to a member.
+func (q *inquiry) noteLatestStart(nodes []activity.Health) {
+	since, node := q.now-denylog.KeptFor, ""
+	for i := range nodes {
+		if h := &nodes[i]; !h.Gateway && h.StartedAt > since {
+			since, node = h.StartedAt, h.Node
+		}
+	}
+	if node != "" {
+		q.notes = append(q.notes, "Denials before "+display.Time(since)+" may be missing, because "+
+			display.Readable(node)+" started then.")
+	}
+}
+
+// deniedAs returns the IDs of the names under which the subject's denials may be logged, if the caller sees them.
+func (q *inquiry) deniedAs() (ids []denylog.ID) {
+	if q.kind != kindClient && q.kind != kindAddress && q.kind != kindKey {
+		return nil
+	}
+	for _, name := range append([]string{q.name, q.client(), shownSecret(q.name)}, q.aliases...) {
+		if name != "" && q.caller.Sees(name) {
+			ids = append(ids, denylog.IDOf([]byte(name)))
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// namedContenders is how many of those who share a fair bucket a note names.
+const namedContenders = 3
+
+// fairNotes says for each row of a fair bucket who has asked for most of it, with any of the bucket's policies.
+func (q *inquiry) fairNotes(report *activity.Report) (notes []string) {
+	for i := range q.rows {
+		row := &q.rows[i]
+		if row.rule == nil || row.rule.Fair == nil {
+			continue
+		}
+		denied := map[bucketname.Name]int64{}
+		for _, top := range report.MostDenied {
+			denied[bucketname.Name{Policy: top.Policy, Bucket: top.Bucket}] = top.Count
+		}
+		var busiest []string
+		for _, top := range (TopQuery{Asked: true}).Rank(q.caller, report) {
+			name := bucketname.Name{Policy: top.Policy, Bucket: top.Bucket}
+			if len(busiest) < namedContenders && q.contendsFor(name, row) {
+				busiest = append(busiest, fmt.Sprintf("%s (%s, of which it denied %s)",
+					display.Readable(q.withoutSecret(top.Bucket)), display.Count(top.Count), display.Count(denied[name])))
+			}
+		}
+		if len(busiest) > 0 {
+			notes = append(notes, fmt.Sprintf("In the last one to two minutes, most requests for the bucket of %s came from %s.",
+				row.policyName(), strings.Join(busiest, ", ")))
+		}
+	}
+	return notes
+}
+
+// contendsFor reports whether a name that RL.TOP lists belongs to the fair bucket of row.
+func (q *inquiry) contendsFor(name bucketname.Name, row *foundRow) bool {
+	rule := q.view.Get(name.Policy)
+	if rule == nil || rule.BucketName() != row.rule.BucketName() {
+		return false
+	}
+	values, isContender := name.ContenderValues(rule)
+	return isContender && bucketname.Of(row.rule, bucketname.With(policy.Request{}, values)) == row.Name
 }
