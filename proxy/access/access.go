@@ -4,6 +4,7 @@ package access
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 )
 
@@ -56,4 +57,55 @@ func CheckKey(user User, field string, key []byte) error {
 	}
 	reason := Reason{User: user.Name(), Why: NoPattern}
 	return reason.Errorf("%w: %s: none of the user's key patterns matches %.64q", ErrForbidden, field, key)
+}
+
+// Reason tells the operator who was refused and why. It holds no text that a caller has chosen.
+type Reason struct {
+	User string // "" unless the user exists
+	Why  string // one of the constants, or the result of MayNotRun
+}
+
+// Why a caller was refused.
+const (
+	NoPassword    = "no password"
+	UnknownUser   = "unknown user"
+	WrongPassword = "wrong password, or the user is off" //nolint:gosec // not a password
+	NoDecide      = "it lacks @decide"
+	NoPattern     = "none of its key patterns matches"
+)
+
+// MayNotRun is why a user that lacks command was refused.
+func MayNotRun(command string) string { return "it may not run " + strings.ToUpper(command) }
+
+// refusal is an ErrUnauthenticated or ErrForbidden with its Reason.
+type refusal struct {
+	error
+	reason Reason
+}
+
+// Unwrap lets errors.Is find the kind.
+func (r *refusal) Unwrap() error { return r.error }
+
+// Errorf returns an error for the caller, as fmt.Errorf does, from which Report gets the reason.
+func (r Reason) Errorf(format string, a ...any) error { return &refusal{fmt.Errorf(format, a...), r} }
+
+// Observer is told of a refused caller at addr.
+type Observer func(addr string, reason Reason)
+
+// Report calls o, which may be nil, if err comes from Reason.Errorf.
+func (o Observer) Report(addr string, err error) {
+	if r, ok := errors.AsType[*refusal](err); ok && o != nil {
+		o(addr, r.reason)
+	}
+}
+
+// MistakeObserver is told of a request that a route could not decide, because the caller's configuration does
+// not fit the server's. It is never told of an error that a visitor can cause alone.
+type MistakeObserver func(route string, cause error)
+
+// Report calls o, unless o is nil.
+func (o MistakeObserver) Report(route string, cause error) {
+	if o != nil {
+		o(route, cause)
+	}
 }

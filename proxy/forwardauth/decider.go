@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -149,3 +150,55 @@ func (d *Decider) checkError(c *call, err error) error {
 	}
 	return httpresult.WithFieldNames(err)
 }
+
+// bodyHeader is the response header that has the visitor's body, for a proxy that asks for another status than
+// 429. Such a proxy writes the response itself, and nginx cannot read a body for that. Release 0.7.0 sends the
+// header only for a busy denial, and its file for nginx reads it under this name.
+const bodyHeader = "X-Ratelimit-Busy"
+
+var grpcType = regexp.MustCompile(`^application/grpc($|[+;])`)
+
+// isGRPC reports whether the visitor has made a gRPC call. Proxies give its denial the status 200, which a cache
+// could keep for other visitors if the method were GET.
+func isGRPC(e Envelope) bool {
+	method, _ := e.Header(ForwardedMethod)
+	contentType, _ := e.Header("Content-Type")
+	return method == http.MethodPost && grpcType.MatchString(contentType)
+}
+
+// writeDenial writes the whole response with the given status. A gRPC call keeps that status too, because
+// 200 would allow it.
+func writeDenial(w http.ResponseWriter, e Envelope, problem httprate.Problem, status int) {
+	if status != problem.Status {
+		w.Header().Set(bodyHeader, string(problem.JSON()))
+	}
+	if isGRPC(e) {
+		w.Header().Set("Content-Type", "application/grpc")
+		w.Header().Set("Grpc-Status", "8") // RESOURCE_EXHAUSTED
+		w.Header().Set("Grpc-Message", problem.Title+". "+problem.Detail)
+		w.WriteHeader(status)
+		return
+	}
+	problem.Status = status
+	problem.Write(w)
+}
+
+// mistake is an error that the proxy's configuration or a policy has caused, and that no visitor can cause alone.
+type mistake struct{ error }
+
+// Unwrap lets httpresult.StatusOf find the status.
+func (m mistake) Unwrap() error { return m.error }
+
+func mistakeIf(isMistake bool, err error) error {
+	if isMistake {
+		return mistake{err}
+	}
+	return err
+}
+
+func invalidf(format string, a ...any) error {
+	return httpresult.Errorf(http.StatusBadRequest, format, a...)
+}
+
+// quote formats a proxy's or visitor's text for an error message.
+func quote(text string) string { return decide.Quote([]byte(text)) }

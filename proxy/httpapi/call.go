@@ -61,3 +61,10 @@ func (c *call) readBody(r *http.Request) error {
 	c.bodyRead = true
 	return nil
 }
+
+func invalidf(format string, a ...any) error {
+	return httpresult.Errorf(http.StatusBadRequest, format, a...)
+}
+
+// quote formats a client's text for an error message.
+func quote(text string) string { return decide.Quote([]byte(text)) }
