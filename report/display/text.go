@@ -1,3 +1,6 @@
+// Package display formats names, numbers and policies for operators.
+//
+// A change needs a row in TestNumbers.
 package display
 
 import (
@@ -123,3 +126,9 @@ func List(names []string, most int) string {
 func Grant(units int64, bucket string, end int64) string {
 	return fmt.Sprintf("%s more units of %s until %s", Count(units), bucket, Time(end))
 }
+
+// ShortWindow ends every warning about a change that moves the dates on which the windows of a quota begin.
+const ShortWindow = "; a short window can then give all included units again"
+
+// StaysRevoked ends the sentence about a revoked API key that an import or a restore leaves out.
+const StaysRevoked = " stays revoked; only rlserver clients set adds it again"

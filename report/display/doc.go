@@ -1,4 +1,0 @@
-// Package display formats names, numbers and policies for operators.
-//
-// A change needs a row in TestNumbers.
-package display
