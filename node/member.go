@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-
 	"net"
 	"path/filepath"
 	"slices"
