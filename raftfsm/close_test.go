@@ -30,12 +30,12 @@ func mustReturn(t *testing.T, what string, f func()) {
 // dialer is a Stream that dials with a function of the test.
 type dialer struct {
 	net.Listener
-	dial func() (net.Conn, error)
+	dial func(context.Context) (net.Conn, error)
 }
 
-func (d dialer) DialTimeout(string, time.Duration) (net.Conn, error) { return d.dial() }
+func (d dialer) Dial(ctx context.Context, _ string) (net.Conn, error) { return d.dial(ctx) }
 
-func newDialer(t *testing.T, dial func() (net.Conn, error)) dialer {
+func newDialer(t *testing.T, dial func(context.Context) (net.Conn, error)) dialer {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -53,13 +53,14 @@ func TestCloseWithPausedFollower(t *testing.T) {
 		t.Run(phase, func(t *testing.T) {
 			t.Parallel()
 			var paused atomic.Bool
-			stream := newDialer(t, func() (net.Conn, error) {
+			stream := newDialer(t, func(ctx context.Context) (net.Conn, error) {
 				conn, peer := net.Pipe()
 				context.AfterFunc(t.Context(), func() { _ = peer.Close() })
 				paused.Store(true)
 				switch phase {
 				case "dial":
-					<-t.Context().Done()
+					<-ctx.Done()
+					return nil, ctx.Err()
 				case "read":
 					go func() { _, _ = io.Copy(io.Discard, peer) }()
 				}
@@ -84,7 +85,7 @@ func TestCloseWithPausedFollower(t *testing.T) {
 // snapshot on its main goroutine, without a deadline.
 func TestCloseWithPausedLeader(t *testing.T) {
 	follower := newNetwork(t).start(t.TempDir(), "n1")
-	stream := newDialer(t, func() (net.Conn, error) { return net.Dial("tcp", follower.addr) })
+	stream := newDialer(t, func(context.Context) (net.Conn, error) { return net.Dial("tcp", follower.addr) })
 	leader := raft.NewNetworkTransport(raftStream{stream, t.Context()}, 1, 0, io.Discard)
 	defer leader.Close()
 	rest, pause := io.Pipe()

@@ -41,7 +41,7 @@ type testStream struct {
 	id  string
 }
 
-func (s *testStream) DialTimeout(target string, timeout time.Duration) (net.Conn, error) {
+func (s *testStream) Dial(ctx context.Context, target string) (net.Conn, error) {
 	id, addr, _ := strings.Cut(target, "@")
 	s.net.mu.Lock()
 	refused := s.net.cut[s.id] || s.net.cut[id]
@@ -49,8 +49,6 @@ func (s *testStream) DialTimeout(target string, timeout time.Duration) (net.Conn
 	if refused {
 		return nil, errors.New("cut off")
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
 	conn, err := servertest.SocketsOf(s.net.t).Dial(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err

@@ -16,7 +16,8 @@ import (
 // Stream accepts and dials the Raft connections between nodes. Targets are "id@host:port".
 type Stream interface {
 	net.Listener
-	DialTimeout(target string, timeout time.Duration) (net.Conn, error)
+	// Dial must return when ctx ends.
+	Dial(ctx context.Context, target string) (net.Conn, error)
 }
 
 // Config configures a Node.

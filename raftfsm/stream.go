@@ -17,37 +17,17 @@ type raftStream struct {
 // Dial implements raft.StreamLayer. It opens a connection to target that extends its deadline for
 // large messages and closes when s.ctx ends.
 func (s raftStream) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	conn, err := s.dial(string(target), timeout)
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
+	defer cancel()
+	conn, err := s.Stream.Dial(ctx, string(target))
+	if err != nil && s.ctx.Err() != nil {
+		return nil, net.ErrClosed // which isRoutine knows
+	}
 	if err != nil {
 		return nil, err
 	}
 	release := context.AfterFunc(s.ctx, func() { _ = conn.Close() })
 	return &scaledTimeoutConn{Conn: conn, timeout: timeout, release: release}, nil
-}
-
-// dial calls DialTimeout, but returns early if s.ctx ends.
-func (s raftStream) dial(target string, timeout time.Duration) (net.Conn, error) {
-	type result struct {
-		conn net.Conn
-		err  error
-	}
-	dialed := make(chan result)
-	go func() {
-		conn, err := s.DialTimeout(target, timeout)
-		select {
-		case dialed <- result{conn, err}:
-		case <-s.ctx.Done():
-			if err == nil {
-				_ = conn.Close()
-			}
-		}
-	}()
-	select {
-	case r := <-dialed:
-		return r.conn, r.err
-	case <-s.ctx.Done():
-		return nil, net.ErrClosed
-	}
 }
 
 // scaledTimeoutConn is a connection that extends its deadline for large messages. Raft gives every

@@ -2,12 +2,14 @@ package bus
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
+	"sync"
 
 	"github.com/rlserver/rlserver/internal/base/accept"
 )
@@ -19,30 +21,25 @@ func (b *Bus) Serve(ln net.Listener) error {
 	if b.cfg.Credentials().server == nil {
 		return errors.Join(fmt.Errorf("bus: a %s does not accept connections", b.cfg.Credentials().role), ln.Close())
 	}
-	if !b.track(ln) {
+	if !b.beginServing() {
 		return errors.Join(ErrClosed, ln.Close())
 	}
-	defer b.untrack(ln)
+	defer b.running.Done()
+	closeListener := sync.OnceFunc(func() { _ = ln.Close() })
+	defer closeListener()
+	defer context.AfterFunc(b.stopping, closeListener)() // ends the loop
 	return cmp.Or(accept.Loop(b.stopping, ln, b.startHandshake, b.cfg.Events.Accept), ErrClosed)
 }
 
-func (b *Bus) track(ln net.Listener) bool {
+// beginServing makes Close wait for a call of Serve. It returns false if the Bus is closed.
+func (b *Bus) beginServing() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed() {
 		return false
 	}
-	b.listeners[ln] = struct{}{}
 	b.running.Add(1)
 	return true
-}
-
-func (b *Bus) untrack(ln net.Listener) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	delete(b.listeners, ln)
-	_ = ln.Close() // ignore the error: Bus.Close may have closed the listener already
-	b.running.Done()
 }
 
 // startHandshake runs the handshake of an accepted connection in a new goroutine. If too many
@@ -213,8 +210,7 @@ func clustersDiffer(one, other string) bool { return one != "" && other != "" &&
 
 // sendRefusal sends err to an authenticated peer if err is a refusal by this node. It returns err.
 func (b *Bus) sendRefusal(tlsConn *tls.Conn, err error) error {
-	var refusal *refusedError
-	if errors.As(err, &refusal) && !refusal.ByPeer {
+	if refusal, ok := errors.AsType[*refusedError](err); ok && !refusal.ByPeer {
 		// Ignore a failure to send the refusal: the peer may have disconnected already.
 		_ = writeGreeting(tlsConn, &greeting{refusal: refusal})
 	}
@@ -242,8 +238,7 @@ func writeGreeting(w io.Writer, g *greeting) error {
 
 // handshakeError wraps a TLS alert from the peer in ErrRefusedTLS. Other errors are unchanged.
 func handshakeError(err error) error {
-	var op *net.OpError
-	if errors.As(err, &op) && op.Op == "remote error" {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
 		return fmt.Errorf("%w: %w", ErrRefusedTLS, err)
 	}
 	return err

@@ -103,7 +103,6 @@ type Bus struct {
 	running  sync.WaitGroup // counts Serve calls and the goroutines of the Bus
 
 	mu          sync.Mutex // guards the maps below; never held while blocking
-	listeners   map[net.Listener]struct{}
 	lanes       map[Lane]*Listener
 	handshaking map[net.Conn]string // remote host of each pending handshake
 	hosts       map[string]int      // number of pending handshakes per host
@@ -119,7 +118,6 @@ func New(cfg Config) (*Bus, error) {
 	}
 	b := &Bus{
 		cfg:         cfg,
-		listeners:   make(map[net.Listener]struct{}),
 		lanes:       make(map[Lane]*Listener),
 		handshaking: make(map[net.Conn]string),
 		hosts:       make(map[string]int),
@@ -137,9 +135,6 @@ func New(cfg Config) (*Bus, error) {
 func (b *Bus) Close() {
 	b.mu.Lock()
 	b.stop()
-	for ln := range b.listeners {
-		_ = ln.Close() // makes Serve return
-	}
 	for c := range b.handshaking {
 		_ = c.Close()
 	}

@@ -25,7 +25,7 @@ const (
 
 // callee is a test server that can delay replies until release is called.
 type callee struct {
-	received chan []byte // payloads of delayed and one-way calls
+	received chan []byte // payloads of delayed calls
 	panics   chan any
 	ended    chan error
 
@@ -40,8 +40,6 @@ func (c *callee) handle(_ *Conn, kind byte, payload []byte, reply Reply) {
 	}
 	payload = bytes.Clone(payload)
 	switch {
-	case !reply.wanted():
-		c.received <- payload
 	case kind == kindEcho:
 		reply.Send(payload)
 	case kind == kindLater, kind == kindHold:
@@ -170,12 +168,6 @@ func TestCalls(t *testing.T) {
 	calls.expect(t, kindEcho, "")
 	calls.expect(t, kindEcho, "a payload")
 	calls.expect(t, kindEcho, string(make([]byte, 1<<20)))
-	if err := calls.Send(kindEcho, []byte("a notice")); err != nil {
-		t.Error(err)
-	}
-	if got := string(next(t, srv.received)); got != "a notice" {
-		t.Errorf("received %q", got)
-	}
 	if peer, ok := calls.Peer(); !ok || peer.Node != nodeA {
 		t.Errorf("the peer is %+v, %t", peer, ok)
 	}

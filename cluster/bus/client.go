@@ -119,16 +119,6 @@ func (c *Client) Start(kind byte, payload []byte, timeout time.Duration, done fu
 	return p.conn.start(frame{kind: kind, payload: payload}, timeout, done)
 }
 
-// Send queues a one-way call, which gets no reply and may be lost. Every error wraps ErrNotDone and
-// means that nothing was sent.
-func (c *Client) Send(kind byte, payload []byte) error {
-	p := c.state.Load()
-	if p.conn == nil {
-		return p.err
-	}
-	return p.conn.send(frame{id: oneWay, kind: kind, payload: payload})
-}
-
 // Call waits for a connection, sends a call and returns the reply. It gives up when ctx ends, or
 // after CallTimeout if ctx has no deadline; Reply.Hold does not extend this time. Every error wraps
 // its cause and either ErrNotDone or ErrOutcomeUnknown.
@@ -207,12 +197,10 @@ func (c *Client) run(ctx context.Context) {
 		if c.cfg.Bus.cfg.Now().Sub(began) >= c.cfg.LongestPause && !errors.Is(err, errDial) {
 			pause = c.cfg.FirstPause
 		}
-		select {
-		case <-ctx.Done():
+		if !background.Sleep(ctx, pause) {
 			return
-		case <-time.After(pause):
-			pause = min(2*pause, c.cfg.LongestPause)
 		}
+		pause = min(2*pause, c.cfg.LongestPause)
 	}
 }
 

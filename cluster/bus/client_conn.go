@@ -67,17 +67,6 @@ func (l *clientConn) read() error {
 	}
 }
 
-func (l *clientConn) send(f frame) error {
-	if len(f.payload) > l.cfg.Limits.MaxFrame {
-		return notExecuted(errTooLong(len(f.payload), l.cfg.Limits.MaxFrame))
-	}
-	if _, err := l.out.add(f, nil); err != nil {
-		return notExecuted(err)
-	}
-	l.out.push()
-	return nil
-}
-
 func (l *clientConn) start(f frame, timeout time.Duration, done func([]byte, error)) error {
 	if len(f.payload) > l.cfg.Limits.MaxFrame {
 		return notExecuted(errTooLong(len(f.payload), l.cfg.Limits.MaxFrame))
@@ -119,7 +108,7 @@ func (l *clientConn) queueCall(f frame, timeout time.Duration, done func([]byte,
 func (l *clientConn) freeID() uint32 {
 	for {
 		l.lastID++
-		if _, taken := l.pending[l.lastID]; !taken && l.lastID != oneWay {
+		if _, taken := l.pending[l.lastID]; !taken && l.lastID != unusedID {
 			return l.lastID
 		}
 	}

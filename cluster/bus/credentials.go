@@ -101,15 +101,3 @@ func byProto(configs ...*tls.Config) *tls.Config {
 	}
 	return first
 }
-
-// verifyAny returns a verifier that accepts a peer if any of the given verifiers does.
-func verifyAny(verifiers ...verifyRole) verifyRole {
-	return func(state tls.ConnectionState) (Role, error) {
-		for _, verify := range verifiers {
-			if role, err := verify(state); err == nil {
-				return role, nil
-			}
-		}
-		return 0, ErrStranger
-	}
-}

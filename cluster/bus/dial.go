@@ -67,8 +67,7 @@ func (b *Bus) dial(ctx context.Context, to Target, lane Lane) (*Conn, error) {
 		if c != nil {
 			_ = c.Close()
 		}
-		_ = raw.Close()
-		return nil, ctx.Err()
+		err = ctx.Err()
 	}
 	if err != nil {
 		_ = raw.Close()

@@ -111,7 +111,7 @@ func TestTarget(t *testing.T) {
 			c.Close()
 		}
 	}()
-	c, err := theirs.DialTimeout(to.String(), testTimeout)
+	c, err := theirs.Dial(t.Context(), to.String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,8 +24,8 @@ const (
 	answerWithdrawn = 4 // the server discarded its reply (too long, or Condition false); ignore payload
 )
 
-// oneWay is the call id of requests that expect no reply.
-const oneWay = 0
+// unusedID is the id that no call gets, because release 0.7.0 would not answer it.
+const unusedID = 0
 
 // errFrame means that the peer sent a malformed frame or exceeded MaxFrame. It ends the connection.
 var errFrame = errors.New("bus: malformed frame")

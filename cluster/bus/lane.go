@@ -1,6 +1,9 @@
 package bus
 
-import "strconv"
+import (
+	"cmp"
+	"strconv"
+)
 
 // Lane is the purpose of a connection. The dialer names it in the greeting, and it never changes.
 type Lane byte
@@ -17,26 +20,18 @@ const (
 	laneRenew Lane = 128 // the Bus's own, for every role; see Bus.renew
 )
 
-// String returns the lane's name for logs and metrics.
-func (l Lane) String() string {
-	switch l {
-	case LaneRaft:
-		return "raft"
-	case LaneControl:
-		return "control"
-	case LaneLease:
-		return "lease"
-	case LaneDecide:
-		return "decide"
-	case LaneStream:
-		return "stream"
-	case LaneSubscribe:
-		return "subscribe"
-	case laneRenew:
-		return "renew"
-	}
-	return "lane " + strconv.Itoa(int(l))
+var laneNames = [256]string{
+	LaneRaft:      "raft",
+	LaneControl:   "control",
+	LaneLease:     "lease",
+	LaneDecide:    "decide",
+	LaneStream:    "stream",
+	LaneSubscribe: "subscribe",
+	laneRenew:     "renew",
 }
+
+// String returns the lane's name for logs and metrics.
+func (l Lane) String() string { return cmp.Or(laneNames[l], "lane "+strconv.Itoa(int(l))) }
 
 func (l Lane) known() bool { return l >= LaneRaft && l <= LaneSubscribe }
 

@@ -112,10 +112,8 @@ func (l *Listener) Close() error {
 // Addr returns Config.Announce, the address at which peers reach this node.
 func (l *Listener) Addr() net.Addr { return announcedAddr(l.bus.cfg.Announce) }
 
-// DialTimeout opens a connection on the Listener's lane. target is "id@address" or "address".
-func (l *Listener) DialTimeout(target string, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(l.bus.stopping, timeout)
-	defer cancel()
+// Dial opens a connection on the Listener's lane. target is "id@address" or "address".
+func (l *Listener) Dial(ctx context.Context, target string) (net.Conn, error) {
 	c, err := l.bus.Dial(ctx, parseTarget(target), l.lane)
 	if err != nil {
 		return nil, err

@@ -95,7 +95,7 @@ func TestAwakeLoopWritesOnce(t *testing.T) {
 	next(t, calls.up)
 	const followers = 20
 	for range followers {
-		if err := calls.Send(kindEcho, []byte("x")); err != nil {
+		if err := calls.post([]byte("x")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -111,11 +111,16 @@ func TestAwakeLoopWritesOnce(t *testing.T) {
 	}
 }
 
-// fillSocket sends one-way calls of 64 KiB, numbered from 0, until the queue is full, and returns their number.
+// post starts a call whose outcome does not matter.
+func (c *caller) post(payload []byte) error {
+	return c.Start(kindLater, payload, time.Hour, func([]byte, error) {})
+}
+
+// fillSocket starts calls of 64 KiB, numbered from 0, until the queue is full, and returns their number.
 func fillSocket(t *testing.T, calls *caller) (sent int) {
 	t.Helper()
 	for ; ; sent++ {
-		if err := calls.Send(kindEcho, numbered(sent)); err != nil {
+		if err := calls.post(numbered(sent)); err != nil {
 			if !errors.Is(err, errQueueFull) {
 				t.Fatalf("after %d calls: %v", sent, err)
 			}
@@ -167,7 +172,7 @@ func smallSendBuffer(c *Config) {
 func TestCloseWithFullSocketOnLoop(t *testing.T) {
 	calls, _ := connectToSilentPeer(t, time.Hour, smallSendBuffer)
 	// This frame never fits into the sockets, so the next one stays in the queue.
-	if err := calls.Send(kindEcho, make([]byte, DefaultCallLimits().MaxFrame)); err != nil {
+	if err := calls.post(make([]byte, DefaultCallLimits().MaxFrame)); err != nil {
 		t.Fatal(err)
 	}
 	queued := calls.begin(t, kindEcho, "", time.Hour)
@@ -180,7 +185,7 @@ func TestCloseWithFullSocketOnLoop(t *testing.T) {
 func TestWriteTimeoutOnLoop(t *testing.T) {
 	calls, _ := connectToSilentPeer(t, time.Millisecond)
 	for i := 0; ; i++ {
-		if err := calls.Send(kindEcho, numbered(i)); err != nil && !errors.Is(err, errQueueFull) {
+		if err := calls.post(numbered(i)); err != nil && !errors.Is(err, errQueueFull) {
 			break
 		}
 	}

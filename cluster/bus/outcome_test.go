@@ -228,9 +228,6 @@ func TestNotConnected(t *testing.T) {
 		if err := calls.Start(kindEcho, nil, time.Second, none); !errors.Is(err, ErrNotDone) {
 			t.Errorf("Start: %v", err)
 		}
-		if err := calls.Send(kindEcho, nil); !errors.Is(err, ErrNotDone) {
-			t.Errorf("Send: %v", err)
-		}
 		if _, ok := calls.Peer(); ok {
 			t.Error("the client is connected")
 		}
@@ -371,8 +368,8 @@ func TestClientClose(t *testing.T) {
 	if _, err := calls.Call(t.Context(), kindEcho, nil); !errors.Is(err, ErrNotDone) || !errors.Is(err, ErrClosed) {
 		t.Errorf("Call: %v", err)
 	}
-	if err := calls.Send(kindEcho, nil); !errors.Is(err, ErrNotDone) || !errors.Is(err, ErrClosed) {
-		t.Errorf("Send: %v", err)
+	if err := calls.Start(kindEcho, nil, time.Second, nil); !errors.Is(err, ErrNotDone) || !errors.Is(err, ErrClosed) {
+		t.Errorf("Start: %v", err)
 	}
 	calls.Close()
 }

@@ -1,6 +1,7 @@
 package bus
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -45,12 +46,7 @@ var reasonNames = [256]string{
 }
 
 // String returns the reason's name for logs and metrics.
-func (r Reason) String() string {
-	if name := reasonNames[r]; name != "" {
-		return name
-	}
-	return "reason " + strconv.Itoa(int(r))
-}
+func (r Reason) String() string { return cmp.Or(reasonNames[r], "reason "+strconv.Itoa(int(r))) }
 
 // refusedError means that this node or the peer refused a connection for a reason other than TLS.
 type refusedError struct {

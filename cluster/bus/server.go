@@ -1,20 +1,19 @@
 package bus
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
 	"runtime/debug"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
 // Handler executes a call. It runs on the goroutine or event loop that reads the connection, so slow
-// work must run and reply on another goroutine. It must not retain payload. If reply.wanted is true, the
-// call must be answered exactly once.
+// work must run and reply on another goroutine. It must not retain payload. The call
+// must be answered exactly once.
 type Handler func(from *Conn, kind byte, payload []byte, reply Reply)
 
 // ServeConfig configures ServeCalls.
@@ -36,76 +35,39 @@ func ServeCalls(l *Listener, cfg ServeConfig) error {
 	if err := cfg.Limits.validate(); err != nil {
 		return err
 	}
-	s := &server{cfg: cfg, conns: make(map[*Conn]struct{})}
+	var running sync.WaitGroup
+	defer running.Wait()
+	open, closeAll := context.WithCancel(context.Background())
+	defer closeAll()
 	for {
 		c, err := l.AcceptConn()
 		if err != nil {
-			s.close()
 			return err
 		}
-		s.running.Go(func() { s.serve(c) })
+		running.Go(func() { cfg.serve(open, c) })
 	}
 }
 
-// server holds the open connections of one ServeCalls invocation.
-type server struct {
-	cfg     ServeConfig
-	running sync.WaitGroup
-
-	mu     sync.Mutex
-	closed bool
-	conns  map[*Conn]struct{}
-}
-
-func (s *server) close() {
-	s.mu.Lock()
-	s.closed = true
-	open := slices.Collect(maps.Keys(s.conns))
-	s.mu.Unlock()
-	for _, c := range open {
-		_ = c.Close()
-	}
-	s.running.Wait()
-}
-
-func (s *server) track(c *Conn) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.closed {
-		s.conns[c] = struct{}{}
-	}
-	return !s.closed
-}
-
-func (s *server) untrack(c *Conn) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.conns, c)
-}
-
-// serve answers the calls of one connection until it ends.
-func (s *server) serve(c *Conn) {
+// serve answers the calls of one connection until it or ctx ends.
+func (cfg *ServeConfig) serve(ctx context.Context, c *Conn) {
 	defer func() { _ = c.Close() }()
-	if !s.track(c) {
-		return
-	}
-	defer s.untrack(c)
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	c.moveToLoop()
 	a := &serverConn{
-		server: s,
-		conn:   c,
-		in:     newFrameReader(c, s.cfg.Limits.MaxFrame),
-		out:    newOutbox(c, s.cfg.Limits.MaxQueue, s.cfg.Limits.WriteTimeout),
+		cfg:  cfg,
+		conn: c,
+		in:   newFrameReader(c, cfg.Limits.MaxFrame),
+		out:  newOutbox(c, cfg.Limits.MaxQueue, cfg.Limits.WriteTimeout),
 	}
 	err := a.out.pump(a.read)
-	if s.cfg.Ended != nil {
-		s.cfg.Ended(c.Peer(), err)
+	if cfg.Ended != nil {
+		cfg.Ended(c.Peer(), err)
 	}
 }
 
 // serverConn is the server side of one connection that carries calls.
 type serverConn struct {
-	server  *server
+	cfg     *ServeConfig
 	conn    *Conn
 	in      *frameReader
 	out     *outbox
@@ -128,7 +90,7 @@ func (a *serverConn) read() error {
 		}
 		a.out.holdWrites()
 		reply := Reply{conn: a, id: f.id}
-		if reply.wanted() && a.pending.Add(1) > int64(a.server.cfg.Limits.MaxCalls) {
+		if a.pending.Add(1) > int64(a.cfg.Limits.MaxCalls) {
 			reply.Refuse(errTooManyCalls.Error())
 			continue
 		}
@@ -145,12 +107,12 @@ func (a *serverConn) handle(f frame, reply Reply) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			err = fmt.Errorf("%w in a call of kind %d: %v", errPanic, f.kind, value)
-			if a.server.cfg.Panic != nil {
-				a.server.cfg.Panic(a.conn.Peer(), f.kind, value, debug.Stack())
+			if a.cfg.Panic != nil {
+				a.cfg.Panic(a.conn.Peer(), f.kind, value, debug.Stack())
 			}
 		}
 	}()
-	a.server.cfg.Handler(a.conn, f.kind, f.payload, reply)
+	a.cfg.Handler(a.conn, f.kind, f.payload, reply)
 	return nil
 }
 
@@ -160,9 +122,6 @@ type Reply struct {
 	conn *serverConn
 	id   uint32
 }
-
-// wanted reports whether the caller expects a reply. It is false for calls made by Client.Send.
-func (r Reply) wanted() bool { return r.id != oneWay }
 
 // Send replies with a copy of payload. If payload exceeds CallLimits.MaxFrame, the caller gets
 // ErrOutcomeUnknown instead.
@@ -183,17 +142,12 @@ func (r Reply) Hold(d time.Duration) {
 }
 
 func (r Reply) finish(kind byte, payload []byte, c Condition) {
-	if r.wanted() {
-		r.conn.pending.Add(-1)
-	}
+	r.conn.pending.Add(-1)
 	r.add(kind, payload, c)
 }
 
 func (r Reply) add(kind byte, payload []byte, c Condition) {
-	if !r.wanted() {
-		return
-	}
-	if limit := r.conn.server.cfg.Limits.MaxFrame; len(payload) > limit {
+	if limit := r.conn.cfg.Limits.MaxFrame; len(payload) > limit {
 		kind, payload = answerWithdrawn, nil
 	}
 	if _, err := r.conn.out.add(frame{id: r.id, kind: kind, payload: payload}, c); err != nil {
