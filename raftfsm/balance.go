@@ -30,17 +30,17 @@ func readBalance(d *decoder) Balance {
 }
 
 func (c SetBalance) apply(s *state, index uint64) Result {
-	if c.To != BalanceRests || s.balance != BalancePaused {
-		s.balance = c.To
+	if c.To != BalanceRests || s.Balance != BalancePaused {
+		s.Balance = c.To
 	}
 	return Result{Version: index}
 }
 
 // saveBalance writes the rebalancing mode, unless rebalancing is on.
 func (s *state) saveBalance(write func([]byte)) {
-	if s.balance != BalanceOn {
-		write(appendNumber(nil, uint64(s.balance)))
+	if s.Balance != BalanceOn {
+		write(appendNumber(nil, uint64(s.Balance)))
 	}
 }
 
-func (s *state) restoreBalance(d *decoder) { s.balance = readBalance(d) }
+func (s *state) restoreBalance(d *decoder) { s.Balance = readBalance(d) }

@@ -21,15 +21,15 @@ func (s *state) noteDetours(before *policy.View, c signed, id uint64, edits []hi
 	if change, ok := s.history.Get(id); ok && change.Irreversible() == nil {
 		noted.Policies, noted.Clients = history.Subjects(edits)
 	}
-	s.policies = s.policies.Edited(before, noted)
+	s.Policies = s.Policies.Edited(before, noted)
 }
 
-func (s *state) saveDetours(write func([]byte)) { s.policies.SaveDetours(write) }
+func (s *state) saveDetours(write func([]byte)) { s.Policies.SaveDetours(write) }
 
 func (s *state) restoreDetours(d *decoder) {
-	if next, err := s.policies.WithDetours(d.Take(d.Len())); err != nil {
+	if next, err := s.Policies.WithDetours(d.Take(d.Len())); err != nil {
 		d.Fail(err)
 	} else {
-		s.policies = next
+		s.Policies = next
 	}
 }

@@ -22,7 +22,7 @@ func TestGoldenDetours(t *testing.T) {
 	if len(got) != 2 || got[0].UndoneBy != 3 || got[0].Spec != month.Spec || got[1].UndoneBy != 0 {
 		t.Errorf("got %+v, want the undone detour of the policy, and that of the record", got)
 	}
-	if v.state().policies.MayDetour(key, changeTime) {
+	if v.state().Policies.MayDetour(key, changeTime) {
 		t.Error("gateways get detours, which older ones cannot read")
 	}
 }

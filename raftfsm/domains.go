@@ -25,11 +25,11 @@ func readDomainReplace(d *decoder) DomainReplace {
 }
 
 func (c DomainReplace) apply(s *state, index uint64) Result {
-	next := s.domains.Replace(c.Domains, c.Keep, index)
+	next := s.Domains.Replace(c.Domains, c.Keep, index)
 	if err := next.CheckSize(); err != nil {
 		return refuse("%v", err)
 	}
-	s.domains = next
+	s.Domains = next
 	return Result{Version: index}
 }
 
@@ -46,7 +46,7 @@ func readDomain(d *decoder) *envoyconfig.Domain {
 
 // saveDomains writes the version and text of each domain, unless there is none.
 func (s *state) saveDomains(write func([]byte)) {
-	if domains := s.domains.All(); len(domains) > 0 {
+	if domains := s.Domains.All(); len(domains) > 0 {
 		write(wire.AppendList(nil, domains, func(b []byte, domain *envoyconfig.Domain) []byte {
 			return appendDomain(appendNumber(b, domain.Version), domain)
 		}))
@@ -54,5 +54,5 @@ func (s *state) saveDomains(write func([]byte)) {
 }
 
 func (s *state) restoreDomains(d *decoder) {
-	s.domains = envoyconfig.NewSet(wire.ReadList(d, readVersioned(readDomain)))
+	s.Domains = envoyconfig.NewSet(wire.ReadList(d, readVersioned(readDomain)))
 }

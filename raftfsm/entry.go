@@ -227,10 +227,3 @@ func readResult(d *decoder) (r Result) {
 	r.Reason = d.text()
 	return r
 }
-
-// parseResult decodes the output of Result.Append.
-func parseResult(b []byte) (Result, error) {
-	d := newDecoder(b)
-	r := readResult(d)
-	return r, d.End()
-}

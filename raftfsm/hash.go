@@ -48,7 +48,7 @@ type hasher struct{ policies map[*policy.Rule]uint64 }
 func (h *hasher) hash(v *View) uint64 {
 	digest := xxhash.New()
 	s := v.state()
-	s.policies = &policy.View{}
+	s.Policies = &policy.View{}
 	_ = s.write(digest) // a digest does not fail
 
 	b := appendNumber(nil, h.sumPolicies(v.Policies))

@@ -72,8 +72,7 @@ func (n *Node) maintain() error {
 		if err != nil {
 			return err
 		}
-		var refused *RefusedError
-		if _, err := n.Propose(ctx, found{id}); err != nil && !errors.As(err, &refused) {
+		if _, err := n.Propose(ctx, found{id}); err != nil && !Refused(err) {
 			return err
 		}
 	}

@@ -106,7 +106,7 @@ func (c listChange) apply(s *state, index uint64) Result {
 			return Result{Refusal: refusedVersion, Want: p.version, Have: have}
 		}
 	}
-	next, err := c.appliedTo(s.policies, index)
+	next, err := c.appliedTo(s.Policies, index)
 	if err != nil {
 		return refuse("%v", err)
 	}

@@ -70,10 +70,10 @@ func (c found) append(b []byte) []byte { return appendText(b, c.Cluster) }
 func readFound(d *decoder) found       { return found{readID(d)} }
 
 func (c found) apply(s *state, index uint64) Result {
-	if s.cluster != "" {
-		return refuse("the cluster already has the id %s", s.cluster)
+	if s.Cluster != "" {
+		return refuse("the cluster already has the id %s", s.Cluster)
 	}
-	s.cluster = c.Cluster
+	s.Cluster = c.Cluster
 	return Result{Version: index}
 }
 
@@ -161,7 +161,7 @@ func (c nodeRemove) append(b []byte) []byte { return appendText(b, c.ID) }
 func readNodeRemove(d *decoder) nodeRemove  { return nodeRemove{readID(d)} }
 
 func (c nodeRemove) apply(s *state, index uint64) Result {
-	if slices.Contains(s.voters, c.ID) {
+	if s.Votes(c.ID) {
 		return refuse("node %s is a voter: only a non-voter can be removed", c.ID)
 	}
 	m, ok := s.members[c.ID]

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/rlserver/rlserver/internal/base/background"
 )
@@ -76,33 +77,16 @@ func Open(cfg Config) (*Node, error) {
 
 func (n *Node) open() (err error) {
 	defer recoverDamage(logPath(n.cfg.Dir), &err)
-	lock, err := lockDir(n.cfg.Dir)
+	bolt, err := n.openLog()
 	if err != nil {
-		return err
-	}
-	n.closers = append(n.closers, lock)
-	if n.id, n.note.saved, err = loadOrCreateNodeID(n.cfg.Dir, n.cfg.Rand); err != nil {
 		return err
 	}
 	n.fsm.raised, n.fsm.published = n.saveLevelNote, n.cfg.NewPolicies
-	cluster, err := readClusterID(n.cfg.Dir)
-	if err != nil {
-		return err
-	}
-	n.cluster.Store(&cluster)
 	var nonce [8]byte
 	if _, err := io.ReadFull(n.cfg.Rand, nonce[:]); err != nil {
 		return err
 	}
 	n.nonce = binary.BigEndian.Uint64(nonce[:])
-	if err := checkLog(n.cfg.Dir, cluster); err != nil {
-		return err
-	}
-	bolt, err := openStore(n.cfg.Dir)
-	if err != nil {
-		return err
-	}
-	n.closers = append([]io.Closer{bolt}, n.closers...)
 	n.store = newStore(bolt, n.cfg.Now, n.reportFatal)
 	n.store.timer = cmp.Or(n.cfg.Timer, n.store.timer)
 	n.store.delay, n.store.leads = n.cfg.StoreDelay, n.isLeader
@@ -144,6 +128,32 @@ func (n *Node) open() (err error) {
 	}
 	n.trans.attach(n.raft)
 	return nil
+}
+
+// openLog locks the directory, reads the ids of the node and its cluster, and opens the Raft log. The caller
+// must call closeAll, also after an error.
+func (n *Node) openLog() (*raftboltdb.BoltStore, error) {
+	lock, err := lockDir(n.cfg.Dir)
+	if err != nil {
+		return nil, err
+	}
+	n.closers = append(n.closers, lock)
+	if n.id, n.note.saved, err = loadOrCreateNodeID(n.cfg.Dir, n.cfg.Rand); err != nil {
+		return nil, err
+	}
+	cluster, err := readClusterID(n.cfg.Dir)
+	if err != nil {
+		return nil, err
+	}
+	n.cluster.Store(&cluster)
+	if err := checkLog(n.cfg.Dir, cluster); err != nil {
+		return nil, err
+	}
+	bolt, err := openStore(n.cfg.Dir)
+	if err == nil {
+		n.closers = append([]io.Closer{bolt}, n.closers...)
+	}
+	return bolt, err
 }
 
 func (n *Node) openTransport() error {

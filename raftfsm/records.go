@@ -43,7 +43,7 @@ func readRecordsChange(d *decoder) RecordsChange {
 }
 
 func (c RecordsChange) apply(s *state, index uint64) Result {
-	records := s.policies.Records().Copy()
+	records := s.Policies.Records().Copy()
 	var last policy.RecordResult
 	var slice yield.Slice
 	for i := range c.Changes {
@@ -57,7 +57,7 @@ func (c RecordsChange) apply(s *state, index uint64) Result {
 			return refuse("%v", err)
 		}
 	}
-	s.policies = s.policies.WithRecords(records)
+	s.Policies = s.Policies.WithRecords(records)
 	return Result{Version: last.Version, Existed: last.Existed}
 }
 
@@ -105,7 +105,7 @@ func readKeyHash(d *decoder) (key policy.KeyHash) {
 
 // saveRecords writes the records in name order.
 func (s *state) saveRecords(write func([]byte)) {
-	writeChunks(write, s.policies.Records().From(""), func(b []byte, r policy.Record) []byte {
+	writeChunks(write, s.Policies.Records().From(""), func(b []byte, r policy.Record) []byte {
 		b = appendText(appendNumber(b, r.Version), r.Name)
 		b = appendText(appendText(b, r.Tier), r.Anchor)
 		b = appendAttrs(appendNumber(b, uint64(r.AnchorSince)), r.Attrs)
@@ -128,10 +128,10 @@ func (s *state) restoreRecords(d *decoder) {
 // restoredRecords returns the records of a state that is being read from a Raft snapshot. Nothing else uses
 // them yet, so all sections change them in place.
 func (s *state) restoredRecords() *policy.Records {
-	if records := s.policies.Records(); records == nil {
-		s.policies = s.policies.WithRecords(records.Copy())
+	if records := s.Policies.Records(); records == nil {
+		s.Policies = s.Policies.WithRecords(records.Copy())
 	}
-	return s.policies.Records()
+	return s.Policies.Records()
 }
 
 // GrantSet is the command that sets or removes a grant. Result.Version is the previous amount.
@@ -142,12 +142,12 @@ func (c GrantSet) append(b []byte) []byte { return appendGrant(b, c.Grant) }
 func readGrantSet(d *decoder) GrantSet    { return GrantSet{readGrant(d)} }
 
 func (c GrantSet) apply(s *state, _ uint64) Result {
-	records := s.policies.Records().Copy()
+	records := s.Policies.Records().Copy()
 	previous, err := records.SetGrant(c.Grant)
 	if err != nil {
 		return refuse("%v", err)
 	}
-	s.policies = s.policies.WithRecords(records)
+	s.Policies = s.Policies.WithRecords(records)
 	return Result{Version: uint64(previous)}
 }
 
@@ -162,9 +162,9 @@ func (c grantsExpire) append(b []byte) []byte  { return appendNumber(b, uint64(c
 func readGrantsExpire(d *decoder) grantsExpire { return grantsExpire{d.time()} }
 
 func (c grantsExpire) apply(s *state, _ uint64) Result {
-	records := s.policies.Records().Copy()
+	records := s.Policies.Records().Copy()
 	records.ExpireGrants(c.now, maxExpiredGrants)
-	s.policies = s.policies.WithRecords(records)
+	s.Policies = s.Policies.WithRecords(records)
 	return Result{}
 }
 
@@ -178,7 +178,7 @@ func readGrant(d *decoder) policy.Grant {
 }
 
 func (s *state) saveGrants(write func([]byte)) {
-	writeChunks(write, s.policies.Records().AllGrants(), appendGrant)
+	writeChunks(write, s.Policies.Records().AllGrants(), appendGrant)
 }
 
 func (s *state) restoreGrants(d *decoder) {

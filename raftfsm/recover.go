@@ -19,26 +19,12 @@ func Recover(dir string, rand io.Reader, now func() time.Time, log *slog.Logger)
 	if _, err := os.Stat(nodeIDPath(dir)); err != nil {
 		return "", fmt.Errorf("%s is not the data directory of a node: %w", dir, err)
 	}
-	lock, err := lockDir(dir)
+	n := &Node{cfg: Config{Dir: dir, Rand: rand, Multiplier: 1, Log: log}}
+	defer func() { err = errors.Join(err, n.closeAll()) }()
+	bolt, err := n.openLog()
 	if err != nil {
 		return "", err
 	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
-	if id, _, err = loadOrCreateNodeID(dir, rand); err != nil {
-		return "", err
-	}
-	cluster, err := readClusterID(dir)
-	if err != nil {
-		return "", err
-	}
-	if err := checkLog(dir, cluster); err != nil {
-		return "", err
-	}
-	bolt, err := openStore(dir)
-	if err != nil {
-		return "", err
-	}
-	defer func() { err = errors.Join(err, bolt.Close()) }()
 	snapshots, err := openSnapshots(dir, log)
 	if err != nil {
 		return "", err
@@ -47,9 +33,8 @@ func Recover(dir string, rand io.Reader, now func() time.Time, log *slog.Logger)
 	if err != nil {
 		return "", err
 	}
-	n := &Node{cfg: Config{Multiplier: 1, Log: log}, id: id}
-	addr, trans := raft.NewInmemTransport(raft.ServerAddress(id))
-	configuration := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: addr}}}
+	addr, trans := raft.NewInmemTransport(raft.ServerAddress(n.id))
+	configuration := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(n.id), Address: addr}}}
 	var halted error
 	fsm := &recoveryFSM{FSM: NewFSM(func(err error) { halted = err }), configuration: configuration, cluster: newCluster}
 	s := newStore(bolt, now, func(error) {}) // no fatal handler: RecoverCluster returns the errors
@@ -57,7 +42,7 @@ func Recover(dir string, rand io.Reader, now func() time.Time, log *slog.Logger)
 	if err := errors.Join(err, halted); err != nil {
 		return "", err
 	}
-	return id, writeClusterID(dir, newCluster)
+	return n.id, writeClusterID(dir, newCluster)
 }
 
 // replayStore is a log store that passes configuration entries to the FSM as they are read. Raft
@@ -89,7 +74,7 @@ type recoveryFSM struct {
 // Snapshot implements raft.FSM. It sets the new voters and the new cluster id, and then captures
 // the state.
 func (r *recoveryFSM) Snapshot() (raft.FSMSnapshot, error) {
-	r.state.setVoters(r.state.index, r.configuration)
-	r.state.cluster = r.cluster
+	r.state.setVoters(r.state.Index, r.configuration)
+	r.state.Cluster = r.cluster
 	return r.FSM.Snapshot()
 }

@@ -1,5 +1,7 @@
 package raftfsm
 
+import "cmp"
+
 // SetReplica is the command that records a node as the replica of slots, after the node has
 // received their buckets. The slot versions do not change, because the owner stays the same.
 type SetReplica struct {
@@ -29,11 +31,8 @@ func (c SetReplica) apply(s *state, index uint64) Result {
 	if c.Replica == c.Owner {
 		return refuse("node %s cannot be its own replica", c.Owner)
 	}
-	if m := s.members[c.Replica]; m.Epoch == 0 || m.Epoch != c.ReplicaEpoch {
-		return refuse("node %s does not have epoch %d", c.Replica, c.ReplicaEpoch)
-	}
-	if refusal := s.checkOwner(c.Owner, c.OwnerEpoch, c.Slots); refusal != nil {
-		return *refusal
+	if err := cmp.Or(s.checkOwner(c.Replica, c.ReplicaEpoch), s.checkOwner(c.Owner, c.OwnerEpoch, c.Slots...)); err != nil {
+		return refuse("%v", err)
 	}
 	slots := s.mutableSlots()
 	replica := slots.add(c.Replica)

@@ -19,11 +19,6 @@ type requests struct {
 
 func newRequests() requests { return requests{results: map[RequestID]Result{}} }
 
-func (r *requests) find(id RequestID) (Result, bool) {
-	result, ok := r.results[id]
-	return result, ok
-}
-
 func (r *requests) add(id RequestID, result Result) {
 	if len(r.order) < maxRequests {
 		r.order = append(r.order, id)

@@ -137,9 +137,6 @@ func (v *View) ReplicaNumber(slot uint16) uint16 { return v.slots.replicas[slot]
 // SameSlots reports whether both views share one slot table, which implies that no slot changed.
 func (v *View) SameSlots(other *View) bool { return v.slots == other.slots }
 
-// Counts returns Slot.Counts, the oldest slot version with usable buckets. It does not allocate.
-func (v *View) Counts(slot uint16) uint64 { return v.slots.oldestData[slot] }
-
 // Owned returns the number of slots that a node owns.
 func (v *View) Owned(id string) int { return v.slots.owned(id) }
 
@@ -256,12 +253,11 @@ func (c TakeOver) apply(s *state, index uint64) Result {
 	}
 	witnesses := map[string]bool{}
 	for _, w := range c.Witnesses {
-		_, votes := slices.BinarySearch(s.voters, w.ID)
-		if votes && w.Epoch != 0 && s.members[w.ID].Epoch == w.Epoch {
+		if s.Votes(w.ID) && w.Epoch != 0 && s.members[w.ID].Epoch == w.Epoch {
 			witnesses[w.ID] = true
 		}
 	}
-	if need := len(s.voters)/2 + 1; len(witnesses) < need && !c.Forced {
+	if need := len(s.Voters)/2 + 1; len(witnesses) < need && !c.Forced {
 		return refuse("%d of the voters fenced the node, %d required", len(witnesses), need)
 	}
 	m.Epoch = 0
@@ -305,9 +301,7 @@ func (s *state) reassignSlots(from string, targets []string, index uint64) {
 		slots.set(slot, previous.TakenOver(targets[to], index))
 	}
 	if len(targets) == 0 {
-		for _, slot := range rest {
-			slots.set(slot, slots.slot(slot).TakenOver("", index))
-		}
+		targets, owned = []string{""}, []int{0}
 	}
 	for i, piece := range Cut(rest, owned) {
 		for _, slot := range piece {
@@ -375,8 +369,8 @@ func readSlots(d *decoder) []SlotVersion {
 
 // apply moves all listed slots, or none if any check fails.
 func (c Move) apply(s *state, index uint64) Result {
-	if to := s.members[c.To]; to.Epoch == 0 || to.Epoch != c.ToEpoch {
-		return refuse("node %s does not have epoch %d", c.To, c.ToEpoch)
+	if err := s.checkOwner(c.To, c.ToEpoch); err != nil {
+		return refuse("%v", err)
 	}
 	return s.changeOwner(c.From, c.FromEpoch, c.To, c.Slots, index)
 }
@@ -406,8 +400,8 @@ func (c AbortMove) apply(s *state, index uint64) Result {
 // still has the given epoch (the Raft log index of its registration) and owns every slot at the
 // listed version.
 func (s *state) changeOwner(from string, epoch uint64, to string, all []SlotVersion, index uint64) Result {
-	if refusal := s.checkOwner(from, epoch, all); refusal != nil {
-		return *refusal
+	if err := s.checkOwner(from, epoch, all...); err != nil {
+		return refuse("%v", err)
 	}
 	slots := s.mutableSlots()
 	for _, sv := range all {
@@ -416,17 +410,15 @@ func (s *state) changeOwner(from string, epoch uint64, to string, all []SlotVers
 	return Result{Version: index}
 }
 
-// checkOwner returns nil if the node has the given epoch (the Raft log index of its registration)
-// and owns every slot at the listed version. Otherwise it returns a refusal.
-func (s *state) checkOwner(id string, epoch uint64, all []SlotVersion) *Result {
+// checkOwner returns an error unless the node has the given epoch (the Raft log index of its
+// registration) and owns every slot at the listed version.
+func (s *state) checkOwner(id string, epoch uint64, all ...SlotVersion) error {
 	if m := s.members[id]; m.Epoch == 0 || m.Epoch != epoch {
-		r := refuse("node %s does not have epoch %d", id, epoch)
-		return &r
+		return fmt.Errorf("node %s does not have epoch %d", id, epoch)
 	}
 	for _, sv := range all {
 		if current := s.slots.slot(sv.Slot); current.Owner != id || current.Version != sv.Version {
-			r := refuse("slot %d is not owned by node %s at slot version %d", sv.Slot, id, sv.Version)
-			return &r
+			return fmt.Errorf("slot %d is not owned by node %s at slot version %d", sv.Slot, id, sv.Version)
 		}
 	}
 	return nil

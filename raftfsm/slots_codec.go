@@ -1,6 +1,9 @@
 package raftfsm
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Raft snapshots store the slot table with run-length encoding. Replicas have a separate section.
 // It is omitted when empty, so that versions without replicas can read the Raft snapshot.
@@ -73,18 +76,9 @@ func (s *state) restoreOwners(d *decoder) {
 	})
 }
 
-// hasReplicaInfo reports whether any slot has a replica or was taken over by a replica.
-func (t *slotTable) hasReplicaInfo() bool {
-	for slot := range t.replicas {
-		if t.replicas[slot] != noNode || t.takenOverAt[slot] != 0 {
-			return true
-		}
-	}
-	return false
-}
-
+// saveReplicas writes nothing unless a slot has a replica or was taken over by one.
 func (s *state) saveReplicas(write func([]byte)) {
-	if t := s.slots; t.hasReplicaInfo() {
+	if t := s.slots; slices.Max(t.replicas[:]) != noNode || slices.Max(t.takenOverAt[:]) != 0 {
 		write(appendRuns(nil, func(b []byte, slot uint16) []byte {
 			return appendNumber(appendText(b, t.nodeID(t.replicas[slot])), t.takenOverAt[slot])
 		}))

@@ -69,14 +69,11 @@ const (
 	sectionBytes = 4 << 20
 )
 
-// snapshot is a frozen copy of the state that Raft writes to disk in the background.
-type snapshot struct{ state *state }
-
 // Persist implements raft.FSMSnapshot. It writes the state to sink and closes it, or cancels the
 // sink if writing fails.
-func (s *snapshot) Persist(sink raft.SnapshotSink) error {
+func (s *state) Persist(sink raft.SnapshotSink) error {
 	w := bufio.NewWriter(sink)
-	err := s.state.write(w)
+	err := s.write(w)
 	if err == nil {
 		err = w.Flush()
 	}
@@ -87,7 +84,7 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 }
 
 // Release implements raft.FSMSnapshot. It does nothing, because the Raft snapshot holds only memory.
-func (*snapshot) Release() {}
+func (*state) Release() {}
 
 // write encodes the whole state as a Raft snapshot.
 func (s *state) write(w io.Writer) error {
@@ -130,14 +127,14 @@ func writeChunks[T any](write func([]byte), list iter.Seq[T], appendOne func([]b
 
 // saveHead writes the Raft log index, cluster id, feature level and voters.
 func (s *state) saveHead(write func([]byte)) {
-	b := appendNumber(appendText(appendNumber(nil, s.index), s.cluster), s.level)
-	write(wire.AppendList(appendNumber(b, s.votersIndex), s.voters, appendText))
+	b := appendNumber(appendText(appendNumber(nil, s.Index), s.Cluster), s.level)
+	write(wire.AppendList(appendNumber(b, s.VotersIndex), s.Voters, appendText))
 }
 
 func (s *state) restoreHead(d *decoder) {
-	s.index, s.cluster = d.Uvarint(), d.text()
-	s.level, s.votersIndex = d.Uvarint(), d.Uvarint()
-	s.voters = wire.ReadList(d, (*decoder).text)
+	s.Index, s.Cluster = d.Uvarint(), d.text()
+	s.level, s.VotersIndex = d.Uvarint(), d.Uvarint()
+	s.Voters = wire.ReadList(d, (*decoder).text)
 }
 
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }

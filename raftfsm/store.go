@@ -210,16 +210,14 @@ func (s *store) write(f func() (optional bool, err error)) error {
 // The following methods implement raft.LogStore and raft.StableStore. A missing key or entry is not
 // a fatal error.
 
-// FirstIndex implements raft.LogStore. It returns the index of the oldest stored entry, or 0 if
-// there is none.
+// FirstIndex implements raft.LogStore.
 func (s *store) FirstIndex() (uint64, error) {
 	end := s.begin(0)
 	i, err := s.bolt.FirstIndex()
 	return i, end(err)
 }
 
-// LastIndex implements raft.LogStore. It returns the index of the newest stored entry, or 0 if
-// there is none.
+// LastIndex implements raft.LogStore.
 func (s *store) LastIndex() (uint64, error) {
 	end := s.begin(0)
 	i, err := s.bolt.LastIndex()
@@ -308,12 +306,10 @@ func (s *store) SetUint64(key []byte, value uint64) error {
 	})
 }
 
-// Get implements raft.StableStore. It returns the value stored under key, or
-// raftboltdb.ErrKeyNotFound.
+// Get implements raft.StableStore.
 func (s *store) Get(key []byte) ([]byte, error) { return readKey(s, key, s.bolt.Get) }
 
-// GetUint64 implements raft.StableStore. It returns the number stored under key, or
-// raftboltdb.ErrKeyNotFound.
+// GetUint64 implements raft.StableStore.
 func (s *store) GetUint64(key []byte) (uint64, error) { return readKey(s, key, s.bolt.GetUint64) }
 
 func readKey[T any](s *store, key []byte, get func([]byte) (T, error)) (T, error) {

@@ -11,11 +11,8 @@ import (
 
 var errTransferTimeout = errors.New("no other voter took over the leadership in time")
 
-// TransferLeadership makes another voter the leader if this node is the leader. Call it during
-// shutdown, after the node's last request.
-func (n *Node) TransferLeadership(ctx context.Context) error { return n.PassLeadership(ctx, nil) }
-
-// PassLeadership is TransferLeadership to a voter whose ID is not in avoid. If all are, it takes any.
+// PassLeadership makes another voter the leader if this node is the leader. It chooses one whose ID is not
+// in avoid, or any if all are.
 func (n *Node) PassLeadership(ctx context.Context, avoid []string) error {
 	if n.raft.State() != raft.Leader || len(n.View().Voters) < 2 {
 		return nil

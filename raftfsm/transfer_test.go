@@ -22,7 +22,7 @@ func TestLeaderWritesAfterFailedTransfers(t *testing.T) {
 		leader.raft.Barrier(0)
 		synctest.Wait()
 		for range 2 {
-			if leader.TransferLeadership(t.Context()) == nil {
+			if leader.PassLeadership(t.Context(), nil) == nil {
 				t.Error("a transfer succeeded, although no follower has the last entry")
 			}
 		}
@@ -42,7 +42,7 @@ func TestTransferAvoidsAFailedVoter(t *testing.T) {
 			leader, others := awaitLeader(t, newNetwork(t).bootstrap(3))
 			<-time.After(time.Second) // both followers have all entries
 			others[failed].kill()
-			must(t, leader.TransferLeadership(t.Context()))
+			must(t, leader.PassLeadership(t.Context(), nil))
 			eventually(t, "the other follower to lead", others[1-failed].Leading)
 		})
 	}
@@ -66,7 +66,7 @@ func TestTransferDuringWrites(t *testing.T) {
 			})
 		}
 		<-time.After(100 * time.Millisecond)
-		if err := leader.TransferLeadership(t.Context()); err != nil {
+		if err := leader.PassLeadership(t.Context(), nil); err != nil {
 			t.Error(err)
 		}
 		writers.Wait()
@@ -87,7 +87,7 @@ func TestTransferOutlastsItsCaller(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if leader.TransferLeadership(ctx) == nil {
+		if leader.PassLeadership(ctx, nil) == nil {
 			t.Error("the transfer ended during a write")
 		}
 		awaitLeader(t, others)
