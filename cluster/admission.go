@@ -145,14 +145,9 @@ const replicaWait = time.Minute
 func (a *admission) awaitsReplicas(old raftfsm.Member) bool {
 	n := a.n
 	view := n.raft.View()
-	up, single := 0, 0
-	for _, m := range view.Members() {
-		if m.Epoch != 0 {
-			up++
-			single += unfollowed(view, m.ID)
-		}
-	}
-	if n.cfg.Counts == nil || up < 2 || single == 0 {
+	up := membersUp(view)
+	single := slices.ContainsFunc(up, func(id string) bool { return unfollowed(view, id) > 0 })
+	if n.cfg.Counts == nil || len(up) < 2 || !single {
 		a.asked.Delete(old.ID)
 		return false
 	}

@@ -23,6 +23,8 @@ type Counts interface {
 
 	// Changed calls visit for each slot with changes that Gather has not sent yet.
 	Changed(visit func(slot uint16))
+	// NextChange returns a channel that is closed when Changed may have one more slot.
+	NextChange() <-chan struct{}
 	// Gather replicates the slots' buckets that changed since its last call, or all their buckets
 	// if whole is set. It passes them to send in parts: messages that the replica applies with
 	// Follow. It stops at the first error of send and does not resend those changes later. skipped
@@ -43,10 +45,4 @@ type Counts interface {
 	Known(slots []raftfsm.SlotVersion) (known []byte)
 	Newer(known []byte) (part, rest []byte, err error)
 	Take(part []byte) (slots int, err error)
-}
-
-// changeNotifier is an optional part of Counts. Without it, an idle node keeps calling Changed.
-type changeNotifier interface {
-	// NextChange returns a channel that is closed when Changed may have one more slot.
-	NextChange() <-chan struct{}
 }

@@ -125,7 +125,7 @@ func TestAsk(t *testing.T) {
 		}
 		texts[7], want[7] = "no", "not executed, with its code"
 		a := newRequests(many, texts...)
-		sender.Ask(a)
+		sender.Ask(a, nil)
 		for i, got := range a.wait(t) {
 			if got != want[i] {
 				t.Errorf("request %d: got %q, want %q", i, got, want[i])
@@ -138,7 +138,7 @@ func TestAsk(t *testing.T) {
 			many, texts = append(many, slots[1]), append(texts, fmt.Sprintf("%01000d", i))
 		}
 		a = newRequests(many, texts...)
-		sender.Ask(a)
+		sender.Ask(a, nil)
 		a.wait(t)
 		for i := range longs {
 			if got := <-long; got != texts[i] {
@@ -149,13 +149,13 @@ func TestAsk(t *testing.T) {
 		// If the slot's owner panics while executing a request, the sender gets "outcome unknown",
 		// whether the owner is local or remote. A remote owner also closes the connection.
 		panics := newRequests(slots[:2], "panic", "panic")
-		sender.Ask(panics)
+		sender.Ask(panics, nil)
 		if got := panics.wait(t); got[0] != "unknown" || got[1] != "unknown" {
 			t.Errorf("results after panics: %q, want unknown", got)
 		}
 		eventually(t, "another connection", func() bool {
 			got := newRequests(slots[1:2], "x")
-			sender.Ask(got)
+			sender.Ask(got, nil)
 			return got.wait(t)[0] == "n2x"
 		})
 
@@ -166,14 +166,14 @@ func TestAsk(t *testing.T) {
 		}
 		eventually(t, "the breaker to open", func() bool {
 			got := newRequests(slots[2:], "x")
-			sender.Ask(got)
+			sender.Ask(got, nil)
 			return got.wait(t)[0] == "not executed" && !p.breaker.closed()
 		})
 		// Unblock the third node, so that its circuit breaker closes without a further request.
 		close(release)
 		eventually(t, "the breaker to close", p.breaker.closed)
 		answered := newRequests(slots[2:], "x")
-		sender.Ask(answered)
+		sender.Ask(answered, nil)
 		if reply := answered.wait(t)[0]; reply != "n3x" {
 			t.Errorf("the first request afterwards got %q", reply)
 		}

@@ -242,12 +242,11 @@ func (n *Node) Moves(slot uint16) bool {
 	if l == nil {
 		return false
 	}
-	s := l.current.Load()
-	owner, version := s.view.view.OwnerNumber(slot)
+	version, own := l.current.Load().owns(slot)
 	if _, newest := n.raft.View().OwnerNumber(slot); newest != version {
 		return true // the Raft log has a new slot version that the lease loop has not seen yet
 	}
-	return s.self != 0 && owner == s.self && (l.marks[slot].closed.Load() == version || l.marks[slot].ready.Load() != version)
+	return own && (l.marks[slot].closed.Load() == version || l.marks[slot].ready.Load() != version)
 }
 
 // limitBySize returns the longest prefix of the slots that fits into moveBytes, but at least one

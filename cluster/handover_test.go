@@ -30,7 +30,7 @@ func TestRequestTimesOutInStuckHandover(t *testing.T) {
 		for _, m := range all[:2] {
 			begun := time.Now()
 			q := newRequests([]uint16{slot}, "x")
-			m.Ask(q)
+			m.Ask(q, nil)
 			if got := q.wait(t)[0]; got != "not executed" {
 				t.Errorf("%s: %q", m.name, got)
 			}
@@ -123,7 +123,7 @@ func TestConsecutiveHandovers(t *testing.T) {
 
 		l.close(moving)
 		q := newRequests([]uint16{slot, slot}, "a", "b")
-		all[1].Ask(q)
+		all[1].Ask(q, nil)
 		for answered := range 2 {
 			<-time.After(handoverWait / 10) // simulated; the next request now waits for the handover
 			if len(q.done) != 2 && len(q.done) != answered {

@@ -32,7 +32,7 @@ func newLeaseView(view *raftfsm.View) *leaseView {
 	return v
 }
 
-// Applied implements lease.Replicated. It returns the Raft log index of this view.
+// Applied implements lease.Replicated.
 func (v *leaseView) Applied() uint64 { return v.view.Index }
 
 func (v *leaseView) member(id lease.NodeID) raftfsm.Member {
@@ -40,38 +40,31 @@ func (v *leaseView) member(id lease.NodeID) raftfsm.Member {
 	return m
 }
 
-// Epoch implements lease.Replicated. It returns the Raft log index of the node's latest
-// registration, or 0 if the node is down, removed or unknown.
+// Epoch implements lease.Replicated.
 func (v *leaseView) Epoch(id lease.NodeID) uint64 { return v.member(id).Epoch }
 
-// Nonce implements lease.Replicated. It returns the value that identifies the node's latest
-// registration in the Raft log.
+// Nonce implements lease.Replicated.
 func (v *leaseView) Nonce(id lease.NodeID) lease.Nonce {
 	m := v.member(id)
 	return lease.Nonce{Start: m.Nonce, Count: m.Count}
 }
 
-// Lease implements lease.Replicated. It returns the lease time with which the node registered, in
-// nanoseconds.
+// Lease implements lease.Replicated.
 func (v *leaseView) Lease(id lease.NodeID) int64 { return int64(v.member(id).Lease) }
 
-// LongestLease implements lease.Replicated. It returns the longest lease time among the registered
-// nodes, in nanoseconds.
+// LongestLease implements lease.Replicated.
 func (v *leaseView) LongestLease() int64 { return v.longest }
 
-// Registered implements lease.Replicated. It returns the nodes whose registration in the Raft log
-// is still valid.
+// Registered implements lease.Replicated.
 func (v *leaseView) Registered() []lease.NodeID { return v.registered }
 
-// Voters implements lease.Replicated. It returns the committed set of Raft voters.
+// Voters implements lease.Replicated.
 func (v *leaseView) Voters() []lease.NodeID { return v.voters }
 
-// VotersIndex implements lease.Replicated. It returns the Raft log index of the latest voter
-// change, or 0 if there is none.
+// VotersIndex implements lease.Replicated.
 func (v *leaseView) VotersIndex() uint64 { return v.view.VotersIndex }
 
-// Owner implements lease.Replicated. It returns the slot's owner ("" if none) and the Raft log
-// index of its last change of owner.
+// Owner implements lease.Replicated.
 func (v *leaseView) Owner(slot uint16) (node lease.NodeID, version uint64) {
 	s := v.view.Slot(slot)
 	return lease.NodeID(s.Owner), s.Version

@@ -66,6 +66,12 @@ type leaseState struct {
 	held  bool   // the lease was valid when this snapshot was published
 }
 
+// owns returns the version of a slot, and whether this node is its owner.
+func (s *leaseState) owns(slot uint16) (version uint64, own bool) {
+	owner, version := s.view.view.OwnerNumber(slot)
+	return version, s.self != 0 && owner == s.self
+}
+
 // voterBlockers lists the nodes that have not confirmed that they use the current set of voters.
 type voterBlockers struct {
 	voters uint64 // Raft log index of the set of voters
@@ -168,13 +174,10 @@ func (l *leaseLoop) observe() {
 // carryOver keeps a slot ready if its version has changed but no other node has served it in
 // between, as after an aborted handover.
 func (l *leaseLoop) carryOver(old, next *leaseState) {
-	if old.self == 0 || next.self == 0 {
-		return
-	}
 	for slot := range uint16(slots) {
-		oldOwner, before := old.view.view.OwnerNumber(slot)
-		newOwner, after := next.view.view.OwnerNumber(slot)
-		if oldOwner == old.self && newOwner == next.self && before != after && next.view.view.Slot(slot).GoesOn(before) {
+		before, owned := old.owns(slot)
+		after, owns := next.owns(slot)
+		if owned && owns && before != after && next.view.view.Slot(slot).GoesOn(before) {
 			l.marks[slot].ready.CompareAndSwap(before, after)
 		}
 	}
@@ -208,12 +211,12 @@ func (l *leaseLoop) prepare() {
 		var lost [LostAll + 1]int
 		dead := map[string]bool{}
 		for slot := range s.view.view.ChangedSlots(visited) {
-			owner, version := s.view.view.OwnerNumber(slot)
+			version, own := s.owns(slot)
 			if copies := l.n.cfg.Copies; copies != nil {
 				gaps := s.view.view.Gaps(slot)
 				copies.SetGaps(slot, version, gaps, gaps.Awaits(string(l.cfg.Self)))
 			}
-			if s.self == 0 || owner != s.self {
+			if !own {
 				prepared[slot] = 0
 				l.release(slot, s)
 				continue

@@ -83,20 +83,3 @@ func (n *Node) LeaseOf(id string) LeaseInfo {
 	}
 	return LeaseInfo{}
 }
-
-// Transfer is a planned handover of a number of slots between two members.
-type Transfer struct {
-	From, To string // member names
-	Slots    int
-}
-
-// Transfers returns the handovers that are still needed to balance the slots.
-func (n *Node) Transfers() (all []Transfer) {
-	if n.bus == nil {
-		return nil
-	}
-	for _, t := range planRebalance(n.raft.View(), nil) {
-		all = append(all, Transfer{n.nameOf(t.from), n.nameOf(t.to), t.count})
-	}
-	return all
-}

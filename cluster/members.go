@@ -59,7 +59,7 @@ func (n *Node) standingIn(view *raftfsm.View) activity.Standing {
 		ToMove: int(n.manual.left.Load()),
 	}
 	for _, t := range planRebalance(view, nil) {
-		s.ToMove += t.count
+		s.ToMove += t.Slots
 	}
 	switch view.Balance {
 	case raftfsm.BalancePaused:

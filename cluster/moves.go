@@ -106,6 +106,16 @@ func (r *rebalancer) unreachableHeirs() map[string]bool {
 	return ids
 }
 
+// membersUp returns the IDs of the members that have not been declared down, in the order of their names.
+func membersUp(view *raftfsm.View) (ids []string) {
+	for _, m := range view.Members() {
+		if m.Epoch != 0 {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
 // acceptingMembers returns the sorted IDs of the members that accept slots.
 func acceptingMembers(view *raftfsm.View) (ids []string) {
 	for _, m := range view.Members() {
@@ -117,16 +127,16 @@ func acceptingMembers(view *raftfsm.View) (ids []string) {
 	return ids
 }
 
-// transfer is one step of a rebalance plan: count slots move between two nodes.
-type transfer struct {
-	from, to string
-	count    int
+// Transfer is one step of a rebalance plan: a number of slots move between two members.
+type Transfer struct {
+	From, To string // IDs in the plan, and names in the result of Node.Transfers
+	Slots    int
 }
 
 // planRebalance returns the smallest transfers that spread all slots evenly over the members that
 // accept slots. If rebalancing is not on, it only empties the members that accept none. Every node
 // calculates the same plan. The members in without and their slots are ignored.
-func planRebalance(view *raftfsm.View, without map[string]bool) (all []transfer) {
+func planRebalance(view *raftfsm.View, without map[string]bool) (all []Transfer) {
 	ids := slices.DeleteFunc(acceptingMembers(view), func(id string) bool { return without[id] })
 	if len(ids) == 0 {
 		return nil
@@ -137,10 +147,10 @@ func planRebalance(view *raftfsm.View, without map[string]bool) (all []transfer)
 	}
 	var nodes []node
 	owned := 0
-	for _, m := range view.Members() {
-		if m.Epoch != 0 && !without[m.ID] {
-			owned += view.Owned(m.ID)
-			nodes = append(nodes, node{m.ID, view.Owned(m.ID)})
+	for _, id := range membersUp(view) {
+		if !without[id] {
+			owned += view.Owned(id)
+			nodes = append(nodes, node{id, view.Owned(id)})
 		}
 	}
 	// If the slots do not divide evenly, the nodes with the most slots keep one extra each.
@@ -166,7 +176,7 @@ func planRebalance(view *raftfsm.View, without map[string]bool) (all []transfer)
 			if n > 0 {
 				nodes[i].surplus -= n
 				nodes[k].surplus += n
-				all = append(all, transfer{nodes[i].id, nodes[k].id, n})
+				all = append(all, Transfer{nodes[i].id, nodes[k].id, n})
 			}
 		}
 	}
@@ -181,11 +191,11 @@ func (r *rebalancer) nextMove(view *raftfsm.View, refused map[string]bool) (to r
 		return to, nil
 	}
 	for _, t := range planRebalance(view, refused) {
-		if t.from != self || !n.Alive(t.to) {
+		if t.From != self || !n.Alive(t.To) {
 			continue
 		}
-		to, _ = view.Member(t.to)
-		number, count := view.NodeNumber(self), min(t.count, mostSlots(view, self))
+		to, _ = view.Member(t.To)
+		number, count := view.NodeNumber(self), min(t.Slots, mostSlots(view, self))
 		// Take the highest slots, so that the remaining ones stay contiguous. Those with gaps go last, because the
 		// receipts of their requests with ONCE stay behind.
 		var withGaps []raftfsm.SlotVersion
@@ -218,4 +228,15 @@ func mostSlots(view *raftfsm.View, from string) int {
 		return slots
 	}
 	return moveBatch
+}
+
+// Transfers returns the handovers that are still needed to balance the slots.
+func (n *Node) Transfers() (all []Transfer) {
+	if n.bus == nil {
+		return nil
+	}
+	for _, t := range planRebalance(n.raft.View(), nil) {
+		all = append(all, Transfer{n.nameOf(t.From), n.nameOf(t.To), t.Slots})
+	}
+	return all
 }

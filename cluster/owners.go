@@ -28,8 +28,8 @@ func (n *Node) Serve(slot uint16) (version uint64, ok bool) {
 		return 0, false
 	}
 	s := l.current.Load()
-	owner, version := s.view.view.OwnerNumber(slot)
-	return version, s.held && s.self != 0 && owner == s.self && l.marks[slot].ready.Load() == version && l.marks[slot].closed.Load() != version
+	version, own := s.owns(slot)
+	return version, s.held && own && l.marks[slot].ready.Load() == version && l.marks[slot].closed.Load() != version
 }
 
 // MayAnswer reports whether the node's lease is valid now, by a clock that includes system suspend.
@@ -50,9 +50,8 @@ func (n *Node) Holds(slot uint16, version uint64) bool {
 	if l == nil {
 		return false
 	}
-	s := l.current.Load()
-	owner, now := s.view.view.OwnerNumber(slot)
-	return s.self != 0 && owner == s.self && now == version && l.marks[slot].frozen.Load() != version
+	now, own := l.current.Load().owns(slot)
+	return own && now == version && l.marks[slot].frozen.Load() != version
 }
 
 // HasCopy reports whether this node keeps the buckets of a slot: as its owner or replica, or until it has
@@ -145,12 +144,7 @@ func (a *assigner) assign() {
 	}
 	view := n.raft.View()
 	free := freeSlots(view)
-	var up []string
-	for _, m := range view.Members() { // sorted by name
-		if m.Epoch != 0 {
-			up = append(up, m.ID)
-		}
-	}
+	up := membersUp(view)
 	now := n.cfg.Now()
 	if !slices.Equal(up, a.up) {
 		a.up, a.since = up, now

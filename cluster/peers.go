@@ -52,21 +52,14 @@ func (n *forwarder) peer(id string) (*peer, error) {
 	target := func() bus.Target { return bus.Target{Node: id, Addr: n.log.BusAddr(id)} }
 	p := &peer{}
 	p.status.Store(&statusReply{})
-	for _, lane := range []struct {
-		client **bus.Client
-		lane   bus.Lane
-		open   func(bus.Lane, func() bus.Target) (*bus.Client, error)
-	}{
-		{&p.control, bus.LaneControl, n.newClient},
-		{&p.lease, bus.LaneLease, n.newQuickClient},
-		{&p.decide, bus.LaneDecide, n.newQuickClient},
-		{&p.stream, bus.LaneStream, n.newClient},
+	for lane, client := range map[bus.Lane]**bus.Client{
+		bus.LaneControl: &p.control, bus.LaneLease: &p.lease, bus.LaneDecide: &p.decide, bus.LaneStream: &p.stream,
 	} {
-		if n.gateway && !bus.RoleGateway.May(lane.lane) {
+		if n.gateway && !bus.RoleGateway.May(lane) {
 			continue
 		}
 		var err error
-		if *lane.client, err = lane.open(lane.lane, target); err != nil {
+		if *client, err = n.newClient(lane, target); err != nil {
 			p.close()
 			return nil, err
 		}
@@ -84,23 +77,19 @@ func (p *peer) close() {
 	}
 }
 
-// newQuickClient returns a client for a latency-sensitive lane. The client drops a connection after
-// one second (times the multiplier) without a reply.
-func (n *forwarder) newQuickClient(lane bus.Lane, target func() bus.Target) (*bus.Client, error) {
-	cfg := bus.DefaultClientConfig()
-	cfg.Bus, cfg.Lane, cfg.Target = n.bus, lane, target
-	cfg.DialTimeout, cfg.SilenceLimit, cfg.LongestPause = n.scaled(time.Second), n.scaled(time.Second), n.scaled(settledEvery/4)
-	cfg.Limits.MaxHold = n.scaled(cfg.Limits.MaxHold) + n.timeout
-	return bus.NewClient(cfg)
-}
-
-// newClient returns a client for a lane whose calls may be large or wait for the disk.
+// newClient returns a client with the limits that suit its lane.
 func (n *forwarder) newClient(lane bus.Lane, target func() bus.Target) (*bus.Client, error) {
 	cfg := bus.DefaultClientConfig()
-	cfg.Bus, cfg.Lane, cfg.Limits, cfg.Target = n.bus, lane, callLimits(), target
-	// Without a Raft majority, even a healthy peer takes up to serveTimeout to answer a write. That
-	// delay must not close the connection.
-	cfg.SilenceLimit = 2 * n.scaled(serveTimeout)
+	cfg.Bus, cfg.Lane, cfg.Target = n.bus, lane, target
+	if lane == bus.LaneLease || lane == bus.LaneDecide {
+		// These lanes are sensitive to latency, so they drop a connection after a second without a reply.
+		cfg.DialTimeout, cfg.SilenceLimit, cfg.LongestPause = n.scaled(time.Second), n.scaled(time.Second), n.scaled(settledEvery/4)
+		cfg.Limits.MaxHold = n.scaled(cfg.Limits.MaxHold) + n.timeout
+	} else {
+		// Calls may be large or wait for the disk. Without a Raft majority, even a healthy peer takes up
+		// to serveTimeout to answer a write. That delay must not close the connection.
+		cfg.Limits, cfg.SilenceLimit = callLimits(), 2*n.scaled(serveTimeout)
+	}
 	return bus.NewClient(cfg)
 }
 

@@ -183,12 +183,8 @@ func (s *replicaStream) run() {
 
 // roundOrRest runs a round. If that had nothing to do, it waits for a changed bucket or a new plan.
 func (s *replicaStream) roundOrRest(tick <-chan time.Time) {
-	var changed <-chan struct{}
-	if counts, ok := s.r.counts.(changeNotifier); ok {
-		changed = counts.NextChange()
-	}
-	planned := s.r.planned.Next()
-	if idle := s.takeTurn(); !idle || changed == nil {
+	changed, planned := s.r.counts.NextChange(), s.r.planned.Next()
+	if idle := s.takeTurn(); !idle {
 		return
 	}
 	s.restsUntil.Store(&changed)

@@ -25,28 +25,29 @@ type servingNotifier struct {
 	mu       sync.Mutex
 }
 
-// notifyStart informs the observer before this node starts to serve a slot version.
-func (l *leaseLoop) notifyStart(slot uint16, version uint64) {
-	if l.notifier.observer == nil {
+// tell calls report with the observer, if there is one.
+func (s *servingNotifier) tell(report func(*Serving)) {
+	if s.observer == nil {
 		return
 	}
-	l.notifier.mu.Lock()
-	defer l.notifier.mu.Unlock()
-	s := l.current.Load()
-	// Skip the slot if its owner or version has changed meanwhile, because it will not be served.
-	if owner, current := s.view.view.OwnerNumber(slot); s.self != 0 && owner == s.self && current == version {
-		l.notifier.observer.Slot(slot, version, true)
-	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	report(s.observer)
+}
+
+// notifyStart informs the observer before this node starts to serve a slot version.
+func (l *leaseLoop) notifyStart(slot uint16, version uint64) {
+	l.notifier.tell(func(observer *Serving) {
+		// Skip the slot if its owner or version has changed meanwhile, because it will not be served.
+		if current, owns := l.current.Load().owns(slot); owns && current == version {
+			observer.Slot(slot, version, true)
+		}
+	})
 }
 
 // notifyStop informs the observer after this node has stopped serving a slot version.
 func (l *leaseLoop) notifyStop(slot uint16, version uint64) {
-	if l.notifier.observer == nil {
-		return
-	}
-	l.notifier.mu.Lock()
-	defer l.notifier.mu.Unlock()
-	l.notifier.observer.Slot(slot, version, false)
+	l.notifier.tell(func(observer *Serving) { observer.Slot(slot, version, false) })
 }
 
 // notifyChanges informs the observer of this node's slots whose version has changed since old. Call
@@ -73,12 +74,7 @@ func (l *leaseLoop) notifyChanges(old *leaseState) {
 // notifyLease reports a new lease expiry to the observer. Call it before publishing a longer lease,
 // but after publishing a shorter one.
 func (l *leaseLoop) notifyLease(until int64) {
-	if l.notifier.observer == nil {
-		return
-	}
-	l.notifier.mu.Lock()
-	defer l.notifier.mu.Unlock()
-	l.notifier.observer.Lease(until)
+	l.notifier.tell(func(observer *Serving) { observer.Lease(until) })
 }
 
 // leaseExpiry returns the time until which a lease allows serving, or 0 if the lease is not held.

@@ -74,8 +74,8 @@ type clusterView interface {
 	Risks() activity.Risks
 	Missing() activity.Missing
 	MemberDenials(ids []denylog.ID, skip []string) (runs []denylog.Run, missing []string)
-	AskAs(q cluster.Questions, notAsked error) // forwards requests to the owners of their slots
-	Sharers() int                              // the processes that divide a limit while an owner is unavailable
+	Ask(q cluster.Questions, notAsked error) // forwards requests to the owners of their slots
+	Sharers() int                            // the processes that divide a limit while an owner is unavailable
 	HasOldOwner() bool
 }
 

@@ -93,4 +93,4 @@ func addGiveBacks(s *admin.Snapshot, engine *decide.Stats) {
 type forwarder struct{ to clusterView }
 
 // Ask implements decide.Forwarder. It forwards the requests to the owners of their slots.
-func (f forwarder) Ask(q decide.Questions) { f.to.AskAs(q, decide.ErrNotExecuted) }
+func (f forwarder) Ask(q decide.Questions) { f.to.Ask(q, decide.ErrNotExecuted) }

@@ -11,15 +11,6 @@ type granter struct {
 	fencedEpochs map[NodeID]uint64 // newest fenced epoch per node; older epochs are fenced too
 }
 
-func newGranter(cfg Config, now int64) granter {
-	return granter{
-		cfg:          cfg,
-		start:        now,
-		grantedUntil: make(map[NodeID]int64),
-		fencedEpochs: make(map[NodeID]uint64),
-	}
-}
-
 // grant grants or refuses a lease request, or answers behind if view does not contain the
 // requester's registration yet. This node must be registered in view.
 func (g *granter) grant(now int64, from NodeID, r Request, view Replicated, f *testFaults) answer {

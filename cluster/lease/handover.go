@@ -45,7 +45,7 @@ type Act byte
 
 // The actions of a handover, in the order in which they occur.
 const (
-	// ActWait asks the caller to call Next again at dueTime, after Copied or Proposed, or when
+	// ActWait asks the caller to call Next again a little later, after Copied or Proposed, or when
 	// the Raft state changes.
 	ActWait Act = iota
 	// ActClose asks the caller to stop starting requests for the slots.
@@ -94,7 +94,7 @@ type Handover struct {
 	self    NodeID
 	epoch   uint64 // this node's epoch (Raft log index of its registration) when the handover began
 	phase   phase
-	due     int64
+	due     int64  // when Next must be called again if no other event occurs
 	digest  uint64 // checksum of the Copy; the Receipt must match it
 	receipt Receipt
 	faults  testFaults
@@ -121,9 +121,6 @@ const (
 func NewHandover(cfg HandoverConfig, self NodeID, epoch uint64, to NodeID, slots []SlotVersion) *Handover {
 	return &Handover{To: to, Slots: slots, cfg: cfg, self: self, epoch: epoch}
 }
-
-// dueTime returns the time at which Next must be called again if no other event occurs.
-func (h *Handover) dueTime() int64 { return h.due }
 
 // Epoch returns the sender's epoch to put in the Copy and in the Move entry.
 func (h *Handover) Epoch() uint64 { return h.epoch }

@@ -20,10 +20,6 @@ type takeoverCase struct {
 	proposed bool
 }
 
-func newLeader(cfg Config, now int64) *leader {
-	return &leader{cfg: cfg, nextPoll: now, cases: make(map[NodeID]*takeoverCase)}
-}
-
 // suspects returns the nodes that have sent no grant request for 0.6 of their lease time.
 //
 // The time before this node became leader counts too, because every voter receives these requests.

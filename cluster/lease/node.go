@@ -36,7 +36,7 @@ func New(cfg Config, start uint64, now int64) *Node {
 	return &Node{
 		cfg:         cfg,
 		holder:      newHolder(cfg, start, now),
-		granter:     newGranter(cfg, now),
+		granter:     granter{cfg: cfg, start: now, grantedUntil: map[NodeID]int64{}, fencedEpochs: map[NodeID]uint64{}},
 		lastRequest: make(map[NodeID]int64),
 		reports:     make(reports),
 	}
@@ -78,7 +78,9 @@ func (n *Node) trackEpochs(now int64, view Replicated) {
 
 // Lead starts the leader's duties. Call it when this node has won the Raft election and has applied
 // all earlier entries.
-func (n *Node) Lead(now int64) { n.leader = newLeader(n.cfg, now) }
+func (n *Node) Lead(now int64) {
+	n.leader = &leader{cfg: n.cfg, nextPoll: now, cases: map[NodeID]*takeoverCase{}}
+}
 
 // Follow stops the leader's duties. Call it when this node loses the Raft leadership.
 func (n *Node) Follow() { n.leader = nil }

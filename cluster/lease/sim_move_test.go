@@ -184,10 +184,10 @@ func (n *simNode) unmark(all []SlotVersion) {
 	}
 }
 
-// scheduleHandover sets a timer that calls runHandover at h.dueTime.
+// scheduleHandover sets a timer that calls runHandover at h.due.
 func (n *simNode) scheduleHandover(h *Handover) {
 	w, process := n.w, n.process
-	at := w.now + max(h.dueTime()-n.clock(), 0)*1_000_000/(1_000_000+n.rate) + 1
+	at := w.now + max(h.due-n.clock(), 0)*1_000_000/(1_000_000+n.rate) + 1
 	if n.moveTimer > w.now && n.moveTimer <= at {
 		return
 	}

@@ -31,20 +31,16 @@ func Encode(b []byte, m Message) []byte {
 	case answer:
 		b = appendUints(b, m.Epoch, uint64(m.Sent), uint64(m.Verdict))
 	case poll:
-		b = appendSuspects(b, m.Suspects)
+		b = wire.AppendList(b, m.Suspects, appendSuspect)
 	case testimony:
-		b = appendUints(b, m.Epoch)
-		b = appendSuspects(b, m.Withdrawn)
-		b = appendUints(b, uint64(len(m.Reports)))
-		for _, r := range m.Reports {
-			b = wire.AppendBytes(b, r.Node)
-			b = appendUints(b, r.Epoch, r.Voters)
-		}
+		b = wire.AppendList(appendUints(b, m.Epoch), m.Withdrawn, appendSuspect)
+		b = wire.AppendList(b, m.Reports, func(b []byte, r report) []byte {
+			return appendUints(wire.AppendBytes(b, r.Node), r.Epoch, r.Voters)
+		})
 	case Copy:
-		b = appendUints(b, m.Epoch, m.Digest, uint64(len(m.Slots)))
-		for _, s := range m.Slots {
-			b = appendUints(b, uint64(s.Slot), s.Version)
-		}
+		b = wire.AppendList(appendUints(b, m.Epoch, m.Digest), m.Slots, func(b []byte, s SlotVersion) []byte {
+			return appendUints(b, uint64(s.Slot), s.Version)
+		})
 		b = append(b, m.Counts...)
 	case Receipt:
 		b = appendUints(b, m.Epoch, m.Digest)
@@ -89,13 +85,8 @@ func appendUints(b []byte, vs ...uint64) []byte {
 	return b
 }
 
-func appendSuspects(b []byte, ss []Suspect) []byte {
-	b = appendUints(b, uint64(len(ss)))
-	for _, s := range ss {
-		b = wire.AppendBytes(b, s.Node)
-		b = appendUints(b, s.Epoch)
-	}
-	return b
+func appendSuspect(b []byte, s Suspect) []byte {
+	return appendUints(wire.AppendBytes(b, s.Node), s.Epoch)
 }
 
 // reader reads the fields of a message in order.

@@ -37,21 +37,16 @@ type DiskConfig struct {
 // Persister keeps the buckets of a Store on disk. One goroutine opens the files, appends changed
 // buckets to the journal file, and writes a snapshot of all buckets on Close.
 type Persister struct {
-	dir   string
+	cfg   DiskConfig
 	slots *Store
-	cfg   snapshot.Config
 	now   func() int64
 	log   *slog.Logger
 	disk  atomic.Pointer[snapshot.Disk] // nil until the files are indexed
 
 	timer     *disktime.Timer
-	probed    snapshot.FS
 	writing   atomic.Bool  // the step in progress began with changed buckets
 	unprobed  atomic.Bool  // buckets have changed since the last call of probe
 	savedUpTo atomic.Int64 // the journal has all changes before this time, in Unix nanoseconds; 0 before the first step
-
-	mayOpen    <-chan struct{}
-	beforeLoad func(written int64)
 
 	opened   chan error
 	loaded   chan struct{}
@@ -79,18 +74,12 @@ func NewPersister(slots *Store, cfg DiskConfig) *Persister {
 	if cfg.Now == nil {
 		cfg.Now = func() time.Time { return time.Unix(0, slots.now()) }
 	}
-	p := &Persister{
-		dir: cfg.Dir, slots: slots, now: slots.now, log: cfg.Log, mayOpen: cfg.MayOpen, beforeLoad: cfg.BeforeLoad,
-		timer: disktime.New(cfg.Now), probed: cfg.Probed,
+	return &Persister{
+		cfg: cfg, slots: slots, now: slots.now, log: cfg.Log, timer: disktime.New(cfg.Now),
 		opened: make(chan error, 1), loaded: make(chan struct{}),
 		saves: make(chan func(error)), flushes: make(chan chan struct{}),
 		stop: make(chan bool), done: make(chan struct{}),
 	}
-	p.cfg = snapshot.Config{
-		FS: timedFS{cfg.FS, p.timer}, Store: slots.buckets, Meta: slots.meta, Node: cfg.Node, Sync: cfg.Sync, Events: p.events(),
-		Reserve: max(cfg.Reserve, 1), // package snapshot would replace 0 with its default
-	}
-	return p
 }
 
 // Start opens and loads the files in the background. restarted is true if the data
@@ -100,9 +89,9 @@ func (p *Persister) Start(restarted bool) { p.tasks.Go(func() { p.run(restarted)
 
 func (p *Persister) run(restarted bool) {
 	defer close(p.done)
-	if p.mayOpen != nil {
+	if p.cfg.MayOpen != nil {
 		select {
-		case <-p.mayOpen:
+		case <-p.cfg.MayOpen:
 		case <-p.stop:
 			p.slots.open(nil, snapshot.Found{})
 			return
@@ -173,18 +162,23 @@ func (p *Persister) run(restarted bool) {
 // open indexes the files and starts to load the slots.
 func (p *Persister) open(restarted bool) (*snapshot.Disk, error) {
 	begun := p.now()
+	files := snapshot.Config{
+		FS: timedFS{p.cfg.FS, p.timer}, Store: p.slots.buckets, Meta: p.slots.meta, Node: p.cfg.Node, Sync: p.cfg.Sync,
+		Events:  p.events(),
+		Reserve: max(p.cfg.Reserve, 1), // package snapshot would replace 0 with its default
+	}
 	disk, found := (*snapshot.Disk)(nil), snapshot.Found{}
 	// The directory entry must be durable too, because a start that finds no files
 	// assumes that no data was lost.
-	err := errors.Join(os.MkdirAll(p.dir, 0o750), snapshot.Dir(filepath.Dir(p.dir)).Sync())
+	err := errors.Join(os.MkdirAll(p.cfg.Dir, 0o750), snapshot.Dir(filepath.Dir(p.cfg.Dir)).Sync())
 	if err != nil {
 		err = fmt.Errorf("cannot create the bucket directory: %w", err)
-	} else if disk, found, err = snapshot.Open(p.cfg, begun); err != nil {
-		err = fmt.Errorf("the buckets in %s cannot be loaded: %w", p.dir, err)
+	} else if disk, found, err = snapshot.Open(files, begun); err != nil {
+		err = fmt.Errorf("the buckets in %s cannot be loaded: %w", p.cfg.Dir, err)
 	}
-	if err == nil && found.Written != 0 && p.beforeLoad != nil {
+	if err == nil && found.Written != 0 && p.cfg.BeforeLoad != nil {
 		took := p.now() - begun
-		p.beforeLoad(found.Written)
+		p.cfg.BeforeLoad(found.Written)
 		begun = p.now() - took
 	}
 	restored := found.Any && !restarted

@@ -84,7 +84,7 @@ func (p *Persister) Syncs() activity.Syncs {
 // watchDisk keeps the timer current until ctx ends.
 func (p *Persister) watchDisk(ctx context.Context) {
 	p.tasks.Go(func() { background.Every(ctx, disktime.LookEvery, func() { p.timer.Waiting() }) })
-	if p.probed != nil {
+	if p.cfg.Probed != nil {
 		p.tasks.Go(func() { background.Every(ctx, probeInterval, p.probe) })
 	}
 }
@@ -98,7 +98,7 @@ func (p *Persister) probe() {
 	}
 	end := p.timer.Begin()
 	defer end(1)
-	file, err := p.probed.Create(probeFile)
+	file, err := p.cfg.Probed.Create(probeFile)
 	if err != nil {
 		return
 	}
