@@ -1,18 +1,53 @@
 // Package lease ensures that two nodes never serve the same slot at the same time.
 //
-// The Raft log records the owner of each slot, but an owner may serve only while it holds a lease:
-// time-limited grants from a majority of the voters. Grants need neither a disk nor the Raft
-// leader. They are bound to an epoch, the Raft log index at which a node registered. Before the
-// slots of a silent node are taken over, a majority of the voters must fence its epoch, which means
-// refusing it all further grants. DESIGN.md states the rules. In exported names, "promise" means
-// grant and "withdraw" means fence.
+// The Raft log says who owns a slot. That is not enough, because an owner that is cut off does not
+// learn that the log has given its slots away. So an owner serves only while it holds a lease:
+// grants from a majority of the voters, which expire. A grant needs neither a disk nor the leader.
 //
-// The package does no I/O, starts no goroutines and takes no locks. The caller passes in messages,
-// the time and views of the Raft state, and gets back messages, proposals and the lease. A Node
-// must run on one goroutine that never waits for the disk or for Raft.
+// # An example
+//
+// Nodes a, b and c are the voters, and a is the Raft leader. With [DefaultConfig], a grant lasts
+// 1000 ms, and each node asks every voter for one every 200 ms. A message takes 10 ms. Node c has
+// registered at index 3 of the Raft log. That number is its epoch, and its grants are bound to it.
+//
+// At 2000 ms, c sends a [Request] to all voters, and they grant it. The two sides count differently:
+//
+//   - c counts from when it sent the request, and keeps back 50 ms in which to send its last
+//     replies. Its [Lease] ends at 2000 + 1000 - 50 = 2950.
+//   - a and b count from when the request arrived, and add 2%, because their clocks may be 1% fast
+//     while that of c is 1% slow. They are bound until 2010 + 1020 = 3030.
+//
+// So c always stops before a voter is free. At 2100, the network cuts c off:
+//
+//	2800  a has heard nothing from c for over 600 ms. From now on, it asks the voters every 100 ms
+//	      to fence epoch 3, which means to refuse it all further grants. They are still bound.
+//	2950  c stops serving. It still grants its own requests, but one voter of three is no majority.
+//	3100  a asks again. It fences epoch 3 itself, and b does so at 3110.
+//	3120  a has two votes of three, and proposes a [TakeOver]. That entry of the Raft log ends
+//	      epoch 3, and gives the slots of c to a and b.
+//
+// Nobody has served these slots since 2950. That pause is the price of never having two owners.
+// Node c cannot undo the takeover: a new lease needs two voters, and any two include a or b.
+//
+// At 3300, the network heals. The voters refuse the next request of c, so at 3420 it asks to
+// [Register] again. It will get a new epoch, and has no slots until others hand some over to it.
+//
+// The Example of this package runs these steps. DESIGN.md has the rules for restarts, for changes
+// of the voters, and for a [Handover], which moves slots between two living nodes.
+//
+// # Using a Node
+//
+// The package does no I/O, starts no goroutines and takes no locks. The caller passes the Raft state
+// to [Node.Observe] and messages to [Node.Receive], and calls [Node.Tick] at the time that
+// [Node.Due] names. Each of the three returns an [Output]. The caller first publishes its lease, and
+// then sends its messages and proposes its entries. A Node must run on one goroutine that never
+// waits for the disk or for Raft. In the names of messages, "promise" means grant and "withdraw"
+// means fence.
 //
 // All times are nanoseconds of the local CLOCK_BOOTTIME, because a clock that stops during suspend
 // would keep an expired lease valid. Times of different nodes are never compared.
+//
+// This package is not part of the API, and may change in any release.
 package lease
 
 // NodeID is a node's random id, 1 to maxID bytes long.
