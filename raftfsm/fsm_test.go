@@ -214,8 +214,8 @@ func TestRequestsAreBounded(t *testing.T) {
 	for n := range uint64(maxRequests + 100) {
 		r.add(requestID(n), Result{Index: n})
 	}
-	_, first := r.find(requestID(99))
-	result, next := r.find(requestID(100))
+	_, first := r.results[requestID(99)]
+	result, next := r.results[requestID(100)]
 	all := r.all()
 	if first || !next || result.Index != 100 || len(r.results) != maxRequests || all[0] != requestID(100) || all[maxRequests-1] != requestID(maxRequests+99) {
 		t.Error(first, next, result, len(r.results))

@@ -164,7 +164,7 @@ func connect(tb testing.TB) (*callee, *caller) {
 }
 
 func TestCalls(t *testing.T) {
-	srv, calls := connect(t)
+	_, calls := connect(t)
 	calls.expect(t, kindEcho, "")
 	calls.expect(t, kindEcho, "a payload")
 	calls.expect(t, kindEcho, string(make([]byte, 1<<20)))
