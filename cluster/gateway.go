@@ -188,22 +188,11 @@ func (g *Gateway) subscribe(addr string, index uint64) error {
 		}
 		g.checkDate(update.Date)
 		g.update.Store(&update)
-		g.connectMembers()
+		g.keepPeers(g.cfg.Log)
 		if g.source.Swap(&name) == nil {
 			g.cfg.Log.Info("receiving policies and slot owners from a member", "member", name, "bus-addr", addr)
 			g.becomeReady()
 		}
-	}
-}
-
-// connectMembers keeps a connection open to each member.
-func (g *Gateway) connectMembers() {
-	wanted := map[string]bool{}
-	for _, m := range g.follower.View().Members() {
-		wanted[m.ID] = true
-	}
-	if err := g.setPeers(wanted); err != nil {
-		g.cfg.Log.Error("cannot connect to a member", "err", err)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -93,22 +94,19 @@ func (n *forwarder) newClient(lane bus.Lane, target func() bus.Target) (*bus.Cli
 	return bus.NewClient(cfg)
 }
 
-// keepPeers keeps a connection to each other member and to the leader, which
-// a new node knows before it knows the members.
-func (n *Node) keepPeers() {
-	wanted := map[string]bool{n.raft.Leader(): true}
-	for _, m := range n.raft.View().Members() {
+// keepPeers keeps a connection to each other member and to the nodes with the IDs in more, and to no others.
+func (n *forwarder) keepPeers(log *slog.Logger, more ...string) {
+	wanted := map[string]bool{}
+	for _, m := range n.log.View().Members() {
 		wanted[m.ID] = true
 	}
-	// Include the servers of Raft's configuration, which a starting node knows before it has
-	// applied the log entries that list the members.
-	for _, s := range n.raft.Servers() {
-		wanted[s.ID] = true
+	for _, id := range more {
+		wanted[id] = true
 	}
-	delete(wanted, n.raft.ID())
+	delete(wanted, n.ID())
 	delete(wanted, "")
 	if err := n.setPeers(wanted); err != nil {
-		n.cfg.Log.Error("cannot connect to a member", "err", err)
+		log.Error("cannot connect to a member", "err", err)
 	}
 }
 

@@ -74,8 +74,8 @@ func goldenUndo(t *testing.T, r *policy.Rule) undo {
 	return c
 }
 
-func goldenResets() (c resetsNoted) {
-	c.resets.Note(ada(), []history.Erased{{Policy: "api", Bucket: "acme", Client: "acme", Units: 7}}, &policy.View{})
+func goldenResets() (c ResetsNoted) {
+	c.Resets.Note(ada(), []history.Erased{{Policy: "api", Bucket: "acme", Client: "acme", Units: 7}}, &policy.View{})
 	return c
 }
 
@@ -266,8 +266,8 @@ func TestForgetRemovesAllPartsOfOneChange(t *testing.T) {
 	m.must(inBatch(recordsOf(policy.RecordChange{Name: "hunter2"})))
 	earlier := m.View()
 	syncFollower(t, m, gateway)
-	m.must(forget{1}) // and once more, as after an unknown outcome
-	if !m.must(forget{1}).Existed || m.must(forget{2}).Existed {
+	m.must(Forget{1}) // and once more, as after an unknown outcome
+	if !m.must(Forget{1}).Existed || m.must(Forget{2}).Existed {
 		t.Error("only change 1 exists")
 	}
 	m.must(inBatch(recordsOf(policy.RecordChange{Name: "later"})))

@@ -72,7 +72,7 @@ func golden(t *testing.T) map[string]Command {
 		"piece-1":       piece{requestID(2), 9, 3, []byte("abc")},
 		"pieces-drop-1": piecesDrop{7},
 
-		"forget-1": forget{300},
+		"forget-1": Forget{300},
 
 		"set-slow-1": SetSlow{nodeID(1), true},
 	}

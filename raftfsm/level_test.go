@@ -195,7 +195,7 @@ func TestOldMemberBlocksUntilItReturnsOrIsRemoved(t *testing.T) {
 	}{
 		{firstLevel, PolicyDelete{Name: "p"}, nodeRemove{nodeID(1)}},
 		{callerLevel, scopes, registerAt(BuildLevel)},
-		{gapLevel, forget{1}, registerAt(BuildLevel)},
+		{gapLevel, Forget{1}, registerAt(BuildLevel)},
 		{prefetchLevel, scopes, nodeRemove{nodeID(1)}},
 		{slowLevel, levelCommands(t, fairLevel)[1], nodeRemove{nodeID(1)}},
 	} {
