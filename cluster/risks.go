@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/rlserver/rlserver/raftfsm"
@@ -75,4 +76,34 @@ func slotsWithGaps(view *raftfsm.View) (count int) {
 		count++
 	}
 	return count
+}
+
+// sameZone reports whether two members may fail together. One without a zone fails alone.
+func sameZone(view *raftfsm.View, a, b string) bool {
+	return view.Zone(a) != "" && view.Zone(a) == view.Zone(b)
+}
+
+// zoneRisks returns what the loss of each zone would take, sorted by name.
+func zoneRisks(view *raftfsm.View) (all []activity.Zone) {
+	slots, voters := map[string]int{}, map[string]int{}
+	for _, id := range view.Voters {
+		voters[view.Zone(id)]++
+	}
+	for _, m := range view.Members() {
+		zone := view.Zone(m.ID)
+		if zone == "" {
+			continue
+		}
+		both := 0
+		for replica, count := range view.Followers(m.ID) {
+			if sameZone(view, m.ID, replica) {
+				both += count
+			}
+		}
+		slots[zone] += both
+	}
+	for _, zone := range slices.Sorted(maps.Keys(slots)) {
+		all = append(all, activity.Zone{Name: zone, BothCopies: slots[zone], Majority: 2*voters[zone] >= len(view.Voters)})
+	}
+	return all
 }

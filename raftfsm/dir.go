@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/rlserver/rlserver/internal/base/system"
 )
@@ -96,4 +97,94 @@ func makeDir(dir string) error {
 		return err
 	}
 	return system.SyncDir(parent)
+}
+
+// The cluster id is stored in its own file as well as in the Raft log. A starting node must present
+// the id to connect to other nodes, but cannot apply its log until a leader reports which entries
+// are committed.
+
+func clusterIDPath(dir string) string { return filepath.Join(dir, "cluster-id") }
+
+// readClusterID returns the cluster id saved in dir, or "" if there is none yet.
+func readClusterID(dir string) (string, error) {
+	text, err := os.ReadFile(clusterIDPath(dir))
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	id := strings.TrimSpace(string(text))
+	if !isID(id) {
+		return "", fmt.Errorf("%s must hold 40 hex digits, but holds %q: restore it, or start with an empty directory", clusterIDPath(dir), id)
+	}
+	return id, nil
+}
+
+func writeClusterID(dir, id string) error {
+	return system.ReplaceFile(clusterIDPath(dir), []byte(id+"\n"))
+}
+
+// persistClusterID saves the cluster id to its file once the Raft log provides the id. It fails if
+// the file already names a different cluster.
+func (n *Node) persistClusterID() error {
+	inLog := n.fsm.View().Cluster
+	inFile := *n.cluster.Load()
+	switch {
+	case inLog == "" || inLog == inFile:
+		return nil
+	case inFile != "":
+		return fmt.Errorf("%s belongs to cluster %s, but its Raft log belongs to cluster %s: restore the directory, or start with an empty one", n.cfg.Dir, inFile, inLog)
+	}
+	switch err := writeClusterID(n.cfg.Dir, inLog); {
+	case system.IsDiskFull(err):
+		return nil // the next call tries again
+	case err != nil:
+		return err
+	}
+	n.cluster.Store(&inLog)
+	return nil
+}
+
+// Cluster returns the id of this node's cluster as 40 hex digits, or "" if the node has not joined
+// a cluster yet.
+func (n *Node) Cluster() string {
+	if id := n.fsm.View().Cluster; id != "" {
+		return id
+	}
+	return *n.cluster.Load()
+}
+
+// Nonce returns a random number that distinguishes this run of the node from its other runs.
+func (n *Node) Nonce() uint64 { return n.nonce }
+
+// levelNoteFormat is the second line of the node-id file, from the node's first registration on.
+// It protects the data directory from a downgrade: a release with a lower level refuses to
+// start, and prints the line in its error. Without the line, that release could discard the bucket
+// files before it halts on an unknown Raft log entry. The text must never change.
+const levelNoteFormat = "this directory needs feature level %d: upgrade this node"
+
+// levelNote tracks the feature level that the node-id file must name.
+type levelNote struct {
+	mu     sync.Mutex
+	wanted uint64 // highest level that this node has used since its start
+	saved  uint64 // level in the file; 0 if it names none
+}
+
+// saveLevelNote raises the wanted level to at least level, and writes it to the node-id file if the
+// file names a lower one. After a failure, maintenanceLoop retries.
+func (n *Node) saveLevelNote(level uint64) {
+	note := &n.note
+	note.mu.Lock()
+	defer note.mu.Unlock()
+	note.wanted = max(note.wanted, level)
+	if note.wanted <= max(note.saved, firstLevel) {
+		return
+	}
+	text := fmt.Appendf(nil, "%s\n"+levelNoteFormat+"\n", n.id, note.wanted)
+	if err := extendFile(nodeIDPath(n.cfg.Dir), text); err != nil {
+		n.cfg.Log.Warn("cannot save the feature level of the data directory", "err", err)
+		return
+	}
+	note.saved = note.wanted
 }

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/rlserver/rlserver/policy"
 )
@@ -242,4 +245,177 @@ func (n *Node) remove(ctx context.Context, id string) (Result, error) {
 		return result, await(ctx, n.raft.RemoveServer(s.ID, 0, n.scaled(writeTimeout)))
 	}
 	return result, nil
+}
+
+// A member that is down can leave the cluster without an operator in two ways. A replaced member
+// gets a tombstone, so that it cannot take its name back. An expired member gets none, so that it
+// can return with its data directory.
+
+// nodeExpire is the command that deletes a member that is down and has neither slots nor a vote.
+// Unlike after nodeRemove, the node may register again.
+type nodeExpire struct {
+	ID string
+}
+
+func (nodeExpire) kind() Type               { return typeNodeExpire }
+func (c nodeExpire) append(b []byte) []byte { return appendText(b, c.ID) }
+func readNodeExpire(d *decoder) nodeExpire  { return nodeExpire{readID(d)} }
+
+func (c nodeExpire) apply(s *state, index uint64) Result {
+	if m := s.members[c.ID]; m.Epoch != 0 {
+		return refuse("node %s (%s) is up", m.Name, c.ID)
+	}
+	tombstones := s.removed
+	r := nodeRemove(c).apply(s, index)
+	s.removed = tombstones
+	return r
+}
+
+// Replace asks the leader to remove the member with the given name, so that the node newID can
+// register under that name. It fails while the member is up, and does nothing if the name is free
+// or belongs to newID.
+func (n *Node) Replace(ctx context.Context, name, newID string) error {
+	_, err := n.askLeader(ctx, appendText(appendText([]byte{requestReplace}, newID), name))
+	return err
+}
+
+// replace executes Replace on the leader.
+func (n *Node) replace(ctx context.Context, name, newID string) (Result, error) {
+	view := n.View()
+	old, ok := view.Named(name)
+	if !ok || old.ID == newID {
+		return Result{Index: view.Index}, nil
+	}
+	r, err := n.retire(ctx, old.ID, nodeRemove{old.ID})
+	if err == nil {
+		n.cfg.Log.Warn("removed a member that is down, because a new node has its name", "node", name, "old-id", old.ID, "new-id", newID)
+	}
+	return r, err
+}
+
+// Expire deletes a member that is down and has neither slots nor a vote. The node can join again
+// with its data directory. Only the leader may call Expire.
+func (n *Node) Expire(ctx context.Context, id string) error {
+	if n.View().Votes(id) {
+		return &RefusedError{fmt.Sprintf("node %s is a voter", id)}
+	}
+	if err := n.View().CheckMembers(Requires(nodeExpire{})); err != nil {
+		return err
+	}
+	_, err := n.retire(ctx, id, nodeExpire{id})
+	return err
+}
+
+// retire takes a member that is down out of the Raft configuration, and then commits c, which must
+// delete the member. If it is interrupted, the node stays a member, so that a later call finishes
+// the work or the node is admitted again.
+func (n *Node) retire(ctx context.Context, id string, c Command) (Result, error) {
+	if err := n.membersMu.lock(ctx); err != nil {
+		return Result{}, err
+	}
+	defer n.membersMu.unlock()
+	// Block registrations and apply those in the Raft log, so that the member stays down after the
+	// check.
+	if err := n.registerMu.lock(ctx); err != nil {
+		return Result{}, err
+	}
+	defer n.registerMu.unlock()
+	if err := await(ctx, n.raft.Barrier(n.scaled(writeTimeout))); err != nil {
+		return Result{}, err
+	}
+	view := n.View()
+	m, ok := view.Member(id)
+	switch {
+	case !ok:
+		return Result{}, fmt.Errorf("node %s is no longer a member: %w", id, policy.ErrNotWritten)
+	case m.Epoch != 0 || id == n.id:
+		return Result{}, &RefusedError{fmt.Sprintf("node %s (%s) is up", m.Name, id)}
+	case view.Owned(id) > 0:
+		return Result{}, &RefusedError{fmt.Sprintf("node %s (%s) still owns slots", m.Name, id)}
+	}
+	if s, inConfig := n.server(id); inConfig {
+		var index uint64
+		if s.Suffrage == raft.Voter {
+			var err error
+			if index, err = n.checkVoterChange(); err != nil {
+				return Result{}, err
+			}
+		}
+		if err := await(ctx, n.raft.RemoveServer(s.ID, index, n.scaled(writeTimeout))); err != nil {
+			return Result{}, err
+		}
+	}
+	return n.commitOwn(ctx, c)
+}
+
+// maxExpiredPerRound limits how many policies one round of maintenance deletes.
+const maxExpiredPerRound = 256
+
+func (n *Node) past() int64 {
+	if n.cfg.Past == nil {
+		return n.cfg.Now().UnixNano()
+	}
+	return n.cfg.Past()
+}
+
+// deleteExpired deletes temporary policies whose time is over. They already match no request, so
+// this only frees their names and memory. Each deletion requires the version that has expired, so a
+// policy that is renewed in the meantime stays.
+func (n *Node) deleteExpired(ctx context.Context) error {
+	var expired []*policy.Rule
+	now := n.past()
+	for r := range n.View().Policies.Temporary() {
+		if !r.Expired(now) || len(expired) == maxExpiredPerRound {
+			break
+		}
+		expired = append(expired, r)
+	}
+	if len(expired) > 0 && n.store.room.check(0) != nil {
+		return nil //nolint:nilerr // the deletions can wait for disk space, and boundLog reports its lack
+	}
+	// Propose concurrently, so that Raft writes the entries to disk together.
+	errs := make([]error, len(expired))
+	var proposals sync.WaitGroup
+	for i, r := range expired {
+		proposals.Go(func() { _, errs[i] = n.Propose(ctx, PolicyDelete{r.Name, &r.Version}) })
+	}
+	proposals.Wait()
+	for _, err := range errs {
+		if _, renewed := errors.AsType[*policy.VersionError](err); err != nil && !renewed {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteEndedGrants deletes grants that no longer count. That frees their memory.
+func (n *Node) deleteEndedGrants(ctx context.Context) (err error) {
+	now := n.past()
+	for first := range n.View().Policies.Records().AllGrants() {
+		if first.End <= now && n.store.room.check(0) == nil {
+			_, err = n.Propose(ctx, grantsExpire{now})
+		}
+		break
+	}
+	return err
+}
+
+// writeLock is a sync.RWMutex for holders that wait for other nodes. The wait for it ends with the
+// caller's context, and does not stop the simulated time of a test.
+type writeLock struct{ holders *semaphore.Weighted }
+
+const allHolders = math.MaxInt32
+
+func newWriteLock() writeLock { return writeLock{semaphore.NewWeighted(allHolders)} }
+
+func (l writeLock) lock(ctx context.Context) error  { return l.acquire(ctx, allHolders) }
+func (l writeLock) unlock()                         { l.holders.Release(allHolders) }
+func (l writeLock) rLock(ctx context.Context) error { return l.acquire(ctx, 1) }
+func (l writeLock) rUnlock()                        { l.holders.Release(1) }
+
+func (l writeLock) acquire(ctx context.Context, holders int64) error {
+	if l.holders.Acquire(ctx, holders) != nil {
+		return fmt.Errorf("an earlier change of the members has not ended: %w", policy.ErrNotWritten)
+	}
+	return nil
 }

@@ -208,3 +208,90 @@ func (s *state) restoreRemoved(d *decoder) {
 		s.removed[id] = d.text()
 	}
 }
+
+// SetSlow is the command that begins or ends the automatic drain of a slow member. It leaves Member.Drains alone,
+// so it cannot undo an operator's drain. The member's next start ends it too.
+type SetSlow struct {
+	ID   string
+	Slow bool
+}
+
+func (SetSlow) kind() Type               { return typeSetSlow }
+func (c SetSlow) append(b []byte) []byte { return wire.AppendBool(appendText(b, c.ID), c.Slow) }
+func readSetSlow(d *decoder) SetSlow     { return SetSlow{readID(d), d.bool()} }
+
+func (c SetSlow) apply(s *state, index uint64) Result {
+	m, ok := s.members[c.ID]
+	if !ok {
+		return refuse("node %s is not a member", c.ID)
+	}
+	if c.Slow {
+		for _, other := range s.members {
+			if other.Slow {
+				return refuse("node %s is already drained for being slow", other.Name)
+			}
+		}
+		m.TimesSlow++
+	}
+	m.Slow = c.Slow
+	s.mutableMembers()[m.ID] = m
+	return Result{Version: index}
+}
+
+// saveSlow writes one section for each member that is or was slow.
+func (s *state) saveSlow(write func([]byte)) {
+	for _, id := range slices.Sorted(maps.Keys(s.members)) {
+		if m := s.members[id]; m.TimesSlow > 0 {
+			write(appendNumber(SetSlow{id, m.Slow}.append(nil), m.TimesSlow))
+		}
+	}
+}
+
+func (s *state) restoreSlow(d *decoder) {
+	c, times := readSetSlow(d), d.Uvarint()
+	if m, ok := s.members[c.ID]; ok {
+		m.Slow, m.TimesSlow = c.Slow, times
+		s.members[c.ID] = m
+	}
+}
+
+// SetZone is the command that records a member's failure zone. An empty Zone deletes it.
+type SetZone struct {
+	ID, Zone string
+}
+
+func (SetZone) kind() Type               { return typeSetZone }
+func (c SetZone) append(b []byte) []byte { return appendText(appendText(b, c.ID), c.Zone) }
+func readSetZone(d *decoder) SetZone     { return SetZone{readID(d), d.text()} }
+
+func (c SetZone) apply(s *state, index uint64) Result {
+	if _, ok := s.members[c.ID]; !ok {
+		return refuse("node %s is not a member", c.ID)
+	}
+	s.setZone(c.ID, c.Zone)
+	return Result{Version: index}
+}
+
+func (s *state) setZone(id, zone string) {
+	next := map[string]string{}
+	maps.Copy(next, s.zones)
+	if next[id] = zone; zone == "" {
+		delete(next, id)
+	}
+	s.zones = next
+}
+
+// Zone returns the failure zone of a member, or "" if it has none.
+func (v *View) Zone(id string) string { return v.zones[id] }
+
+func (s *state) saveZones(write func([]byte)) {
+	writeChunks(write, slices.Values(slices.Sorted(maps.Keys(s.zones))), func(b []byte, id string) []byte {
+		return SetZone{id, s.zones[id]}.append(b)
+	})
+}
+
+func (s *state) restoreZones(d *decoder) {
+	for _, c := range wire.ReadList(d, readSetZone) {
+		s.setZone(c.ID, c.Zone)
+	}
+}

@@ -1,7 +1,10 @@
 package raftfsm
 
 import (
+	"cmp"
 	"fmt"
+	"iter"
+	"reflect"
 	"slices"
 
 	"github.com/rlserver/rlserver/internal/base/wire"
@@ -422,4 +425,122 @@ func (s *state) checkOwner(id string, epoch uint64, all ...SlotVersion) error {
 		}
 	}
 	return nil
+}
+
+// SetReplica is the command that records a node as the replica of slots, after the node has
+// received their buckets. The slot versions do not change, because the owner stays the same.
+type SetReplica struct {
+	Owner        string // node id
+	OwnerEpoch   uint64
+	Replica      string // node id
+	ReplicaEpoch uint64
+	Slots        []SlotVersion
+}
+
+func (SetReplica) kind() Type { return typeSetReplica }
+func (c SetReplica) append(b []byte) []byte {
+	b = appendNumber(appendText(b, c.Owner), c.OwnerEpoch)
+	b = appendNumber(appendText(b, c.Replica), c.ReplicaEpoch)
+	return appendSlots(b, c.Slots)
+}
+
+func readSetReplica(d *decoder) SetReplica {
+	return SetReplica{
+		Owner: readID(d), OwnerEpoch: d.Uvarint(),
+		Replica: readID(d), ReplicaEpoch: d.Uvarint(), Slots: readSlots(d),
+	}
+}
+
+// apply sets the replica of all listed slots, or of none if any check fails.
+func (c SetReplica) apply(s *state, index uint64) Result {
+	if c.Replica == c.Owner {
+		return refuse("node %s cannot be its own replica", c.Owner)
+	}
+	if err := cmp.Or(s.checkOwner(c.Replica, c.ReplicaEpoch), s.checkOwner(c.Owner, c.OwnerEpoch, c.Slots...)); err != nil {
+		return refuse("%v", err)
+	}
+	slots := s.mutableSlots()
+	replica := slots.add(c.Replica)
+	for _, sv := range c.Slots {
+		slots.replicas[sv.Slot] = replica
+	}
+	return Result{Version: index}
+}
+
+// Balance is the rebalancing mode. It controls whether the cluster moves slots automatically to
+// give all members an equal part. Draining and stopping members lose their slots in every mode.
+type Balance uint8
+
+// Rebalancing modes.
+const (
+	BalanceOn     Balance = 0
+	BalanceRests  Balance = 1 // no rebalancing after a manual slot move, until a member changes
+	BalancePaused Balance = 2 // off until an operator resumes rebalancing
+)
+
+// SetBalance is the command that sets the rebalancing mode. An operator's pause (BalancePaused) is
+// never replaced by the temporary pause after a manual slot move (BalanceRests).
+type SetBalance struct{ To Balance }
+
+func (SetBalance) kind() Type               { return typeSetBalance }
+func (c SetBalance) append(b []byte) []byte { return appendNumber(b, uint64(c.To)) }
+func readSetBalance(d *decoder) SetBalance  { return SetBalance{readBalance(d)} }
+
+func readBalance(d *decoder) Balance {
+	n := d.Uvarint()
+	if n > uint64(BalancePaused) {
+		d.Fail(fmt.Errorf("balance %d is unknown", n))
+	}
+	return Balance(n)
+}
+
+func (c SetBalance) apply(s *state, index uint64) Result {
+	if c.To != BalanceRests || s.Balance != BalancePaused {
+		s.Balance = c.To
+	}
+	return Result{Version: index}
+}
+
+// saveBalance writes the rebalancing mode, unless rebalancing is on.
+func (s *state) saveBalance(write func([]byte)) {
+	if s.Balance != BalanceOn {
+		write(appendNumber(nil, uint64(s.Balance)))
+	}
+}
+
+func (s *state) restoreBalance(d *decoder) { s.Balance = readBalance(d) }
+
+// ChangedSlots yields, in ascending order, the slots whose Slot, Gaps or owner's epoch differ between
+// the two views. It may yield others too. If before is nil, it yields all slots.
+func (v *View) ChangedSlots(before *View) iter.Seq[uint16] {
+	changed := func(uint16) bool { return true }
+	if before != nil {
+		changed = v.changedSince(before)
+	}
+	return func(yield func(uint16) bool) {
+		for slot := range uint16(Slots) {
+			if changed(slot) && !yield(slot) {
+				return
+			}
+		}
+	}
+}
+
+func (v *View) changedSince(before *View) func(slot uint16) bool {
+	newEpoch := make([]bool, len(v.slots.nodes)+1) // by node number
+	for i, id := range v.slots.nodes {
+		newEpoch[i+1] = v.members[id].Epoch != before.members[id].Epoch
+	}
+	sharedGaps := reflect.ValueOf(v.gaps.bySlot).UnsafePointer() == reflect.ValueOf(before.gaps.bySlot).UnsafePointer()
+	return func(slot uint16) bool {
+		if newEpoch[v.slots.owners[slot]] || v.Slot(slot) != before.Slot(slot) {
+			return true
+		}
+		return !sharedGaps && !v.Gaps(slot).sameList(before.Gaps(slot))
+	}
+}
+
+// sameList reports whether both values have the same list in memory. They are equal then, because Gaps is immutable.
+func (g Gaps) sameList(other Gaps) bool {
+	return len(g.list) == len(other.list) && (len(g.list) == 0 || &g.list[0] == &other.list[0])
 }

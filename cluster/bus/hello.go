@@ -1,11 +1,13 @@
 package bus
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 
 	"github.com/rlserver/rlserver/internal/base/wire"
 )
@@ -186,4 +188,129 @@ func parseGreeting(b []byte) (*greeting, error) {
 		return nil, errGreeting
 	}
 	return g, nil
+}
+
+// Lane is the purpose of a connection. The dialer names it in the greeting, and it never changes.
+type Lane byte
+
+// Lane numbers are part of the wire format.
+const (
+	LaneRaft      Lane = 1 // Raft messages
+	LaneControl   Lane = 2 // join requests, and writes sent to the Raft leader
+	LaneLease     Lane = 3 // lease messages; slow traffic must not use this lane
+	LaneDecide    Lane = 4 // client requests forwarded to a slot's owner
+	LaneStream    Lane = 5 // bucket data for replication and handovers
+	LaneSubscribe Lane = 6 // updates of policies and slot owners for gateways
+
+	laneRenew Lane = 128 // the Bus's own, for every role; see Bus.renew
+)
+
+var laneNames = [256]string{
+	LaneRaft:      "raft",
+	LaneControl:   "control",
+	LaneLease:     "lease",
+	LaneDecide:    "decide",
+	LaneStream:    "stream",
+	LaneSubscribe: "subscribe",
+	laneRenew:     "renew",
+}
+
+// String returns the lane's name for logs and metrics.
+func (l Lane) String() string { return cmp.Or(laneNames[l], "lane "+strconv.Itoa(int(l))) }
+
+func (l Lane) known() bool { return l >= LaneRaft && l <= LaneSubscribe }
+
+// Role determines which lanes a node may open. It follows from the node's key or certificate, never
+// from the greeting.
+type Role byte
+
+// Roles that a key or certificate can prove.
+const (
+	RoleMember  Role = 1 // a cluster node; may open every lane
+	RoleGateway Role = 2 // a gateway; may open only LaneDecide and LaneSubscribe
+)
+
+// String returns the role's name for logs and metrics.
+func (r Role) String() string {
+	switch r {
+	case RoleMember:
+		return "member"
+	case RoleGateway:
+		return "gateway"
+	}
+	return "role " + strconv.Itoa(int(r))
+}
+
+// May reports whether a node with this role may open the lane.
+func (r Role) May(l Lane) bool {
+	switch r {
+	case RoleMember:
+		return l.known()
+	case RoleGateway:
+		return l == LaneDecide || l == LaneSubscribe
+	}
+	return false
+}
+
+// Reason is the cause of a refused connection. The set is fixed, so it can be a metric label.
+// Values below 100 are sent to peers and must not change.
+type Reason byte
+
+// Reasons for refusing a connection.
+const (
+	ReasonGreeting Reason = 1 // the greeting is malformed
+	ReasonVersion  Reason = 2 // the greeting's version is unknown, or the peer's release is too old
+	ReasonCluster  Reason = 3 // the peer belongs to another cluster
+	ReasonLane     Reason = 4 // the requested lane does not exist
+	ReasonRole     Reason = 5 // the peer's role may not open the lane
+	ReasonNode     Reason = 6 // the dialer expected a different node id
+	ReasonUnserved Reason = 7 // no Listener currently accepts connections on the lane
+	ReasonBusy     Reason = 8 // too many connections from peers with this role
+
+	ReasonStrangers Reason = 100 // too many pending handshakes in total
+	ReasonHost      Reason = 101 // too many pending handshakes from one host
+	ReasonTLS       Reason = 102 // the TLS handshake or the peer's authentication failed
+	ReasonTimeout   Reason = 103 // the TLS handshake or the greeting timed out
+	ReasonGone      Reason = 104 // the peer disconnected before it completed its greeting
+)
+
+var reasonNames = [256]string{
+	ReasonGreeting:  "greeting",
+	ReasonVersion:   "version",
+	ReasonCluster:   "cluster",
+	ReasonLane:      "lane",
+	ReasonRole:      "role",
+	ReasonNode:      "node",
+	ReasonUnserved:  "unserved",
+	ReasonBusy:      "busy",
+	ReasonStrangers: "strangers",
+	ReasonHost:      "host",
+	ReasonTLS:       "tls",
+	ReasonTimeout:   "timeout",
+	ReasonGone:      "gone",
+}
+
+// String returns the reason's name for logs and metrics.
+func (r Reason) String() string { return cmp.Or(reasonNames[r], "reason "+strconv.Itoa(int(r))) }
+
+// refusedError means that this node or the peer refused a connection for a reason other than TLS.
+type refusedError struct {
+	Reason Reason
+	Detail string // explanation for log messages
+	ByPeer bool   // true if the peer refused, false if this node did
+}
+
+// Error returns a message with the refusing side and the reason.
+func (e *refusedError) Error() string {
+	who := "refused"
+	if e.ByPeer {
+		who = "refused by the peer"
+	}
+	return fmt.Sprintf("bus: %s (%s): %q", who, e.Reason, e.Detail)
+}
+
+// OtherCluster reports whether err means that the two nodes belong to different clusters.
+func OtherCluster(err error) bool {
+	refused, ok := errors.AsType[*refusedError](err)
+	return ok && refused.Reason == ReasonCluster
 }

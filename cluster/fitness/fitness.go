@@ -1,7 +1,7 @@
 // Package fitness judges what ails the nodes of a cluster, and what to do about it. Every member calls Judge about
 // once a second, and a gateway for each report. Package cluster measures and acts, and package admin shows the verdicts.
 //
-// Judge reads no clock and changes nothing. Each kind of ailment is a row in it, with a file of its own.
+// Judge reads no clock and changes nothing. Each kind of ailment is a row in it.
 package fitness
 
 import (

@@ -1,7 +1,9 @@
 package slotstore
 
 import (
+	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rlserver/rlserver/cluster"
@@ -116,4 +118,75 @@ func (s *Store) Release(slot uint16, version, epoch uint64, isReplica bool) {
 func (s *Store) clearSlot(slot uint16) {
 	s.buckets.Install(slot, []state.Record{{Gone: true, All: true}}, s.now(), 0)
 	s.buckets.Lose(slot, 0)
+}
+
+// versionTable records how recent the local buckets of each slot are. A slot gets a higher version
+// with each change of its owner, so buckets of an older version may lack the charges that other
+// owners have made since.
+type versionTable struct {
+	versions  [state.Slots]atomic.Uint64
+	sequences [state.Slots]atomic.Uint64 // number of the last replication update sent or received
+}
+
+// stamp returns how recent the local buckets of a slot are: their slot version, and the sequence
+// number of the last replication update.
+func (t *versionTable) stamp(slot uint16) raftfsm.Stamp {
+	return raftfsm.Stamp{Version: t.versions[slot].Load(), Sequence: t.sequences[slot].Load()}
+}
+
+// meta implements snapshot.Config.Meta. It returns the slot version and the replication sequence
+// number to save with a slot's buckets.
+func (t *versionTable) meta(slot uint16) (version, sequence uint64) {
+	return t.versions[slot].Load(), t.sequences[slot].Load()
+}
+
+func stampOf(section *snapshot.Slot) raftfsm.Stamp {
+	return raftfsm.Stamp{Version: section.Version, Sequence: section.Sequence}
+}
+
+// loader loads each slot from disk exactly once.
+type loader struct {
+	buckets *state.Store
+	now     func() int64
+
+	opened   chan struct{}  // closed when the files are indexed; disk and dataLost are valid from then on
+	disk     *snapshot.Disk // nil if the files cannot be used
+	dataLost bool           // the last stop was not clean, so the files may lack charges
+
+	loads     [state.Slots]sync.Once
+	allLoaded atomic.Bool
+}
+
+// Load returns when the buckets of a slot are in memory. The first caller reads
+// them from disk, which takes well under a millisecond for a few dozen buckets.
+func (l *loader) Load(slot uint16) {
+	if l.allLoaded.Load() {
+		return
+	}
+	<-l.opened
+	l.loads[slot].Do(func() {
+		if l.disk == nil {
+			return
+		}
+		// Record a possible data loss now, so that the buckets of policies with ONLOSS empty have
+		// no units at their first decision.
+		if all := l.disk.Load(slot, l.now()); l.dataLost || !all {
+			l.buckets.Lose(slot, l.now())
+		}
+	})
+}
+
+// loadAll loads the remaining slots. It leaves one processor free for clients.
+func (l *loader) loadAll() {
+	var next atomic.Int32
+	var loading sync.WaitGroup
+	for range max(runtime.GOMAXPROCS(0)-1, 1) {
+		loading.Go(func() {
+			for slot := next.Add(1) - 1; slot < state.Slots; slot = next.Add(1) - 1 {
+				l.Load(uint16(slot))
+			}
+		})
+	}
+	loading.Wait()
+	l.allLoaded.Store(true)
 }
