@@ -39,10 +39,10 @@ func (c *callee) handle(_ *Conn, kind byte, payload []byte, reply Reply) {
 		return
 	}
 	payload = bytes.Clone(payload)
-	switch {
-	case kind == kindEcho:
+	switch kind {
+	case kindEcho:
 		reply.Send(payload)
-	case kind == kindLater, kind == kindHold:
+	case kindLater, kindHold:
 		if kind == kindHold {
 			reply.Hold(time.Second)
 		}
@@ -50,11 +50,11 @@ func (c *callee) handle(_ *Conn, kind byte, payload []byte, reply Reply) {
 		c.waiting = append(c.waiting, func() { reply.Send(payload) })
 		c.mu.Unlock()
 		c.received <- payload
-	case kind == kindRefuse:
+	case kindRefuse:
 		reply.Refuse("not today")
-	case kind == kindWithdrawn:
+	case kindWithdrawn:
 		reply.SendIf(payload, constant(false))
-	case kind == kindTooLong:
+	case kindTooLong:
 		reply.Send(make([]byte, 2<<20))
 	default:
 		panic("a handler's bug")
