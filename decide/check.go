@@ -343,7 +343,7 @@ func (p *Pipeline) finishCheck(k *check, source Source, now int64) *Result {
 		p.e.countPolicy(p.lastCounters[i].get(rule, counts), rule, &k.buckets[i], k.decisions[i].Allowed == 0, now)
 	}
 	for _, rule := range k.exemptions {
-		counts.countExempted(rule.Name)
+		counts.counter(rule.Name).exempted.Add(1)
 		p.e.tell(rule, false)
 	}
 	if result.Rule != nil && !k.envoy.on { // CountCall counts a call of Envoy

@@ -175,10 +175,26 @@ func (e *Engine) countFallbacks(k *check, cause error) {
 		}
 		e.counters.fallbacks[mode].Add(1)
 		if rule.Name != "" {
-			e.policyCounts.countFallback(rule.Name)
+			e.policyCounts.counter(rule.Name).fallbacks.Add(1)
 		}
 		if e.cfg.OnFallback != nil {
 			e.cfg.OnFallback(mode, cause)
 		}
 	}
+}
+
+// noFallback returns the error for the client if a request that failed with cause must not get a
+// fallback decision, and otherwise nil. There are two such cases: the bucket's owner refused the
+// request because of too many IDs, or the request ends a reservation (END), which the client has to
+// know to retry.
+func noFallback(req limit.Request, cause error) error {
+	switch {
+	case errors.Is(cause, limit.ErrTooManyIDs):
+		return limit.ErrTooManyIDs
+	case req.End:
+		// The owner of another bucket may have executed the END, so the error must not say that
+		// nothing was charged.
+		return Errorf(ErrOutcomeUnknown, "outcome unknown: the key's owner did not confirm END; repeat the call with the same ID (%v)", cause)
+	}
+	return nil
 }

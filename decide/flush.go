@@ -20,7 +20,7 @@ func (e *Engine) Flush() (n int64, slots []uint16, _ error) {
 
 func (e *Engine) servedSlots() (served []uint16) {
 	for slot := range uint16(state.Slots) {
-		if _, ok := e.cfg.Ownership.Serve(slot); ok {
+		if e.Serves(slot) {
 			served = append(served, slot)
 		}
 	}

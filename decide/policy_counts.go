@@ -94,11 +94,6 @@ func (e *Engine) tell(rule *policy.Rule, denied bool) {
 	}
 }
 
-func (p *policyCounts) countFallback(name string) { p.counter(name).fallbacks.Add(1) }
-
-// countExempted counts a request that the named exemption has matched.
-func (p *policyCounts) countExempted(name string) { p.counter(name).exempted.Add(1) }
-
 // countDecision counts a decision, and returns its serial number.
 func (p *policyCounter) countDecision(denied bool) uint64 {
 	n := p.decisions.Add(1)

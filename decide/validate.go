@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 )
@@ -154,4 +156,16 @@ func validateCost(req limit.Request) error {
 func resetRequest(about *policy.Request) {
 	clear(about.Attrs)
 	*about = policy.Request{Attrs: about.Attrs[:0]}
+}
+
+// maxID is the length of the longest request ID, in bytes.
+const maxID = 64
+
+// ParseID checks a client's request ID and returns its value for limit.Request.ID: its XXH64 hash.
+// Files store this value, so the hash must never change.
+func ParseID(id []byte) (uint64, error) {
+	if err := checkLength("ID", id, 1, maxID, ErrInvalid); err != nil {
+		return 0, err
+	}
+	return max(xxhash.Sum64(id), 1), nil
 }

@@ -1,14 +1,19 @@
+// Package accept holds the rules for incoming connections that the RESP server and the bus share.
+//
+// A change must pass the tests of resp/server and cluster/bus.
 package accept
 
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/netip"
 	"time"
 
 	"github.com/rlserver/rlserver/internal/base/address"
 	"github.com/rlserver/rlserver/internal/base/background"
+	"github.com/rlserver/rlserver/internal/base/system"
 )
 
 // Loop passes each connection of ln to open. It returns nil if an accept fails after stopping has
@@ -57,4 +62,17 @@ func Host(addr net.Addr) string {
 		return address.Key(ap.Addr().Unmap())
 	}
 	return addr.String()
+}
+
+// ErrLeftHandshake means that a TLS client has disconnected after the server had accepted its hello.
+var ErrLeftHandshake = errors.New("the client left without finishing the handshake")
+
+// HungUp reports whether err means that the peer has closed or reset the connection.
+func HungUp(err error) bool {
+	for _, end := range [...]error{io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, system.ErrConnReset, system.ErrBrokenPipe} {
+		if errors.Is(err, end) {
+			return true
+		}
+	}
+	return false
 }

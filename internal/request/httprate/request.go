@@ -7,6 +7,8 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+
+	"github.com/rlserver/rlserver/internal/request/apikey"
 )
 
 // MaxEndpoint is the length in bytes of the longest endpoint that the server accepts.
@@ -35,4 +37,16 @@ func BoundedTo(value string, most int) string {
 func Hash(value string) string {
 	sum := sha256.Sum256([]byte(value))
 	return hex.EncodeToString(sum[:])
+}
+
+// MaxAPIKey is the length in bytes of the longest APIKEY that the server accepts.
+const MaxAPIKey = apikey.Max
+
+// APIKey returns what to send as APIKEY for a header's value. It drops a leading "Bearer", so that its
+// spelling does not matter to the client's caches. A result of over MaxAPIKey bytes must be refused.
+func APIKey(value string) string {
+	if len(value) > MaxAPIKey {
+		return apikey.Shorten(value)
+	}
+	return apikey.WithoutBearer(value)
 }
