@@ -4,4 +4,5 @@
 // the lease that lets it serve its hash slots. It also replicates its slots and hands them over to
 // other members. A [Gateway] owns no slots and only receives the cluster's state. Both forward
 // client requests to the owner of each slot.
+// This package is not part of the API, and may change in any release.
 package cluster

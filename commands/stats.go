@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rlserver/rlserver/decide"
+	"github.com/rlserver/rlserver/resp"
 )
 
 type commandStats struct {
@@ -99,4 +100,87 @@ func (d *Dispatcher) ErrorCounts() map[string]uint64 {
 	d.errorStats.mu.Lock()
 	defer d.errorStats.mu.Unlock()
 	return maps.Clone(d.errorStats.byCode)
+}
+
+// Commands without flagFast are timed on every call. Reading the clock is too expensive for
+// decisions and other fast commands, so only a sample of them is timed. In addition, each batch of
+// decisions is timed once, just before its replies are sent.
+
+// sampleEvery is the sampling interval for timing fast commands: calls 1, 65, 129 and so on are
+// timed. Calls are counted per command name and counter shard.
+const sampleEvery = 64
+
+// runTimes aggregates the durations of one command's timed calls.
+type runTimes struct {
+	runs    atomic.Uint64
+	nanos   atomic.Int64
+	buckets [histogramBuckets]atomic.Uint64 // histogram counts, not cumulative
+}
+
+// histogramBuckets is the size of a latency histogram. As in Redis, the upper bounds are about 1,
+// 2, 4, ... microseconds. The last bucket is unbounded.
+const histogramBuckets = 21
+
+// histogramBound returns the upper bound of a latency histogram's bucket in nanoseconds, as Redis
+// reports it. Redis stores durations with seven bits of precision, so a bound is 1/128 above a power
+// of two. The last bound lacks that margin, because Redis caps durations at one second.
+func histogramBound(bucket int) int64 {
+	power := int64(1024) << bucket
+	if bucket == histogramBuckets-1 {
+		return power - 1
+	}
+	return power + power/128 - 1
+}
+
+func (t *runTimes) add(nanos int64) {
+	bucket := 0
+	for bucket < histogramBuckets-1 && nanos > histogramBound(bucket) {
+		bucket++
+	}
+	t.runs.Add(1)
+	t.nanos.Add(nanos)
+	t.buckets[bucket].Add(1)
+}
+
+func (t *runTimes) reset() {
+	t.runs.Store(0)
+	t.nanos.Store(0)
+	for i := range t.buckets {
+		t.buckets[i].Store(0)
+	}
+}
+
+// usec estimates the total microseconds of all calls from the average of the timed calls.
+func (t *runTimes) usec(calls uint64) int64 {
+	runs := t.runs.Load()
+	if runs == 0 {
+		return 0
+	}
+	return int64(float64(t.nanos.Load()) / float64(runs) * float64(calls) / 1000)
+}
+
+// timed runs a command, and records its duration for INFO, LATENCY and SLOWLOG.
+func (c *Call) timed(e *entry) error {
+	started := c.d.node.Clock()
+	err := e.Run(c)
+	took := max(c.d.node.Clock()-started, 0)
+	e.stats.times.add(took)
+	if e.Flags&flagFast != 0 {
+		c.d.latency.record(LatencyFastCommand, c.Now, took)
+		return err
+	}
+	c.d.latency.record(LatencyCommand, c.Now, took)
+	c.d.slow.record(c, took)
+	return err
+}
+
+// timeBatch reports to LATENCY and the engine's OnConfirmed how long the session took for the n
+// decisions whose replies it is about to send.
+func (d *Dispatcher) timeBatch(s *resp.Session, n int) {
+	started := s.Context.(*Call).Now
+	took := max(d.node.Clock()-started, 0)
+	d.latency.record(LatencyFastCommand, started, took)
+	if d.node.OnConfirmed != nil {
+		d.node.OnConfirmed(s.ID(), took, n)
+	}
 }

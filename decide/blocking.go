@@ -163,8 +163,7 @@ func Canceled(ctx context.Context, chargeInFlight bool) error {
 // ID implements Caller. It returns the number that selects a shard of the statistics counters.
 func (c *blockingCall) ID() int64 { return c.id }
 
-// Decided implements Caller. It records that the result is valid only while this node owns the slot
-// at this version.
+// Decided implements Caller.
 func (c *blockingCall) Decided(slot uint16, version uint64, confirmed bool) {
 	c.usedSlots = append(c.usedSlots, usedSlot{slot: slot, version: version, confirmed: confirmed})
 }

@@ -16,7 +16,7 @@
 //  4. B stops answering, and a second client with the same limit and owner asks A for 2 units. The fallback
 //     decides (fallback.go). As one of two nodes, A allows a share of 5, of which 3 remain. It notes the
 //     2 units as unpaid (fallback_unpaid.go).
-//  5. B answers again, and [Engine.ChargeFallbacks] sends it the unpaid units (fallback_charge.go). The second
+//  5. B answers again, and [Engine.ChargeFallbacks] sends it the unpaid units. The second
 //     client has 8 left, as if B had decided.
 //
 // [Result.Source] tells which of the three has answered: the owner, the denial cache or the fallback.
@@ -25,7 +25,7 @@
 //
 // A check can have buckets on several owners, which all charge it or none does (check_parts.go). Right after a
 // cached denial expires, a request may wait for the reply to another one (gate.go). A bucket of a policy with
-// PREFETCH needs no owner while this node has a stock of its units (check_stock.go, stocks.go).
+// PREFETCH needs no owner while this node has a stock of its units (stocks.go).
 //
 // # Entry points
 //

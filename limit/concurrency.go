@@ -6,7 +6,7 @@ import "sort"
 // or until its lease expires: Window nanoseconds after its last call.
 //
 // Its only state is Bucket.Reservations, which has one charge per request, sorted by time.
-// So the methods in dispatch.go call the functions of this file directly.
+// So the methods in algorithm.go call the functions of this file directly.
 var concurrency = algorithm{name: "concurrency", windowed: true}
 
 // leasedUnits returns the units in use under a concurrency limit: those that were not released and

@@ -5,4 +5,5 @@
 //
 // A node changes no process-wide setting, so several can run in one process. The
 // rlserver command tunes the Go runtime through [Hooks].
+// This package is not part of the API, and may change in any release.
 package node

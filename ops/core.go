@@ -4,6 +4,7 @@
 //
 // The functions that RESP needs do not block, because they run on an event loop. They call done once, from
 // any goroutine and possibly before they return. Other callers use Wait.
+// This package is not part of the API, and may change in any release.
 package ops
 
 import (

@@ -2,7 +2,14 @@ package policy
 
 import (
 	"hash/maphash"
+	"math/bits"
 	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/rlserver/rlserver/internal/base/address"
+	"github.com/rlserver/rlserver/limit"
 )
 
 // matcher finds the rules that match a request: by its own values, by the loose forms of its path, and by its query.
@@ -119,4 +126,183 @@ func (p *lookup) keepBest(best, list []*combination) []*combination {
 		}
 	}
 	return best
+}
+
+// Names of the built-in request attributes, as used in PER.
+const (
+	attrClient   = "client"
+	attrTier     = "tier"
+	attrEndpoint = "endpoint"
+)
+
+// attr returns the value of the named request attribute and whether it is present. Built-in names
+// are case-insensitive, unless the request has a custom attribute with exactly that spelling.
+func (q *Request) attr(name string) (value []byte, has bool) {
+	switch name {
+	case attrClient:
+		return q.Client, true
+	case attrTier:
+		return q.Tier, len(q.Tier) > 0
+	case attrEndpoint:
+		return withoutQuery(q.Endpoint), len(q.Endpoint) > 0
+	}
+	for i := range q.Attrs {
+		if string(q.Attrs[i].Name) == name {
+			return q.Attrs[i].Value, true
+		}
+	}
+	if builtin := builtinName(name); builtin != "" {
+		return q.attr(builtin)
+	}
+	if isIP(name) {
+		return q.attr(address.Attr)
+	}
+	return nil, false
+}
+
+// Attr returns the value of an attribute, or nil if the request lacks it.
+func (q *Request) Attr(name string) []byte {
+	value, _ := q.attr(name)
+	return value
+}
+
+// StandIn returns the attribute that name means in a request without an attribute of that name: client for user,
+// address for ip, and otherwise "". A bucket's key has the value under name either way, and so keeps its slot.
+// The client stands in only in PER and FAIR, because ATTR user * selects those who have logged in.
+func StandIn(name string) string {
+	switch {
+	case isUser(name):
+		return attrClient
+	case isIP(name):
+		return address.Attr
+	}
+	return ""
+}
+
+func isUser(name string) bool { return strings.EqualFold(name, "user") }
+func isIP(name string) bool   { return strings.EqualFold(name, "ip") }
+
+// builtinName returns the built-in attribute name that equals name ignoring case, or "".
+func builtinName(name string) string {
+	for _, builtin := range [...]string{attrClient, attrTier, attrEndpoint} {
+		if strings.EqualFold(name, builtin) {
+			return builtin
+		}
+	}
+	return ""
+}
+
+// Lacks returns the first attribute in the rule's PER list that the request does not have, or ""
+// if none is missing.
+func (r *Rule) Lacks(req *Request) string {
+	for _, name := range r.Per {
+		if _, has := req.attr(name); !has && !r.derives(req, name) {
+			return name
+		}
+	}
+	return ""
+}
+
+// derives reports whether the client, the API key or the target stands in for a PER attribute that the request lacks.
+func (r *Rule) derives(req *Request, name string) bool {
+	if r.perTarget != nil {
+		if _, has, _ := r.targetValue(req, name); has {
+			return true
+		}
+	}
+	return req.hasKeyFor(name) || isUser(name)
+}
+
+// isGlob reports whether an attribute's pattern has a wildcard.
+func isGlob(pattern string) bool { return strings.ContainsAny(pattern, "*?") }
+
+// globMatches reports whether value matches pattern, in which * matches any bytes and ? matches
+// one byte. After a mismatch it backtracks only to the latest *, because that * can absorb
+// anything that an earlier one could.
+func globMatches(pattern string, value []byte) bool {
+	p, v := 0, 0
+	star, from := -1, 0 // index of the latest * in pattern, and the end of its match in value
+	for v < len(value) {
+		switch {
+		case p < len(pattern) && pattern[p] == '*':
+			star, from = p, v
+			p++
+		case p < len(pattern) && (pattern[p] == '?' || pattern[p] == value[v]):
+			p, v = p+1, v+1
+		case star >= 0:
+			from++
+			p, v = star+1, from
+		default:
+			return false
+		}
+	}
+	return strings.Trim(pattern[p:], "*") == ""
+}
+
+// hashTier hashes a request's tier in lower case. Tiers match in any case, because records and policies often come
+// from different hands.
+func hashTier(seed maphash.Seed, tier []byte) uint64 {
+	if !slices.ContainsFunc(tier, func(c byte) bool { return c >= 'A' && c <= 'Z' || c >= utf8.RuneSelf }) {
+		return maphash.Bytes(seed, tier)
+	}
+	lower := make([]byte, 0, 64)
+	for _, c := range string(tier) {
+		lower = utf8.AppendRune(lower, unicode.ToLower(c))
+	}
+	return maphash.Bytes(seed, lower)
+}
+
+// spelledTier returns a tier as the rule's TIER spells it, so that PER tier has one bucket for all spellings.
+func (r *Rule) spelledTier(tier []byte) []byte {
+	list := r.list(attrTier)
+	if slices.ContainsFunc(list, func(x condition) bool { return x.text == string(tier) }) {
+		return tier
+	}
+	if i := slices.IndexFunc(list, func(x condition) bool { return strings.EqualFold(x.text, string(tier)) }); i >= 0 {
+		return []byte(list[i].text)
+	}
+	return tier
+}
+
+// Answer is the decision of one of the policies that apply to a request.
+type Answer struct {
+	Scope    string
+	Decision limit.Decision
+}
+
+// Tightest returns the index of the most restrictive answer, or -1 if there are no answers. That
+// is the denial with the longest wait, where a wait of -1 means forever. If all answers allow, it
+// is the one with the smallest remaining fraction of its limit. The scope name breaks ties.
+func Tightest(answers []Answer) int {
+	best := -1
+	for i := range answers {
+		if best < 0 || answers[i].tighter(&answers[best]) {
+			best = i
+		}
+	}
+	return best
+}
+
+func (a *Answer) tighter(b *Answer) bool {
+	x, y := &a.Decision, &b.Decision
+	switch denied := x.Allowed == 0; {
+	case denied != (y.Allowed == 0):
+		return denied
+	case denied:
+		// The unsigned comparison makes -1 (wait forever) the longest wait.
+		if x.WaitMS != y.WaitMS {
+			return uint64(x.WaitMS) > uint64(y.WaitMS)
+		}
+	default:
+		// Compare x.Remaining/x.Limit with y.Remaining/y.Limit by cross-multiplying in 128 bits.
+		xHi, xLo := bits.Mul64(uint64(x.Remaining), uint64(y.Limit))
+		yHi, yLo := bits.Mul64(uint64(y.Remaining), uint64(x.Limit))
+		if xHi != yHi {
+			return xHi < yHi
+		}
+		if xLo != yLo {
+			return xLo < yLo
+		}
+	}
+	return strings.Compare(a.Scope, b.Scope) < 0
 }

@@ -1,6 +1,7 @@
 // Package policy defines named rate limits, finds the policies that match a request, and
 // identifies the buckets to charge. It also holds the clients' records and grants, and reads and writes
 // policies as YAML and JSON. The package uses no clock, so the same changes give the same results on every node.
+// Only the names that the root package, the manual and the examples show are part of the API.
 package policy
 
 import (

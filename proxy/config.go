@@ -1,5 +1,6 @@
 // Package proxy has what a node gives to its HTTP and gRPC servers, which are in the packages below. It is not part
 // of the API.
+// This package is not part of the API, and may change in any release.
 package proxy
 
 import (

@@ -3,6 +3,7 @@
 // A Session turns one client's input bytes into reply bytes, and calls a Handler to run the
 // commands. It has no socket, clock or goroutine and never blocks. A driver, such as package
 // resp/server, does the I/O. The commands whose replies are sent together form a batch.
+// Only the names that the root package, the manual and the examples show are part of the API.
 package resp
 
 // Status tells the caller of Session.Process what to do next.

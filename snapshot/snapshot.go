@@ -5,6 +5,7 @@
 //
 // Bucket times are stored relative to the time of writing, so clock differences between nodes
 // neither add nor remove units. Only the end of a calendar window is absolute.
+// This package is not part of the API, and may change in any release.
 package snapshot
 
 import (

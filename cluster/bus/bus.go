@@ -6,6 +6,7 @@
 // In exported names, a "stranger" is a peer that has not completed these steps.
 //
 // Client and ServeCalls add remote calls, many of which can be in flight on one connection.
+// This package is not part of the API, and may change in any release.
 package bus
 
 import (

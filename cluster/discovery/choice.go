@@ -1,5 +1,6 @@
 // Package discovery chooses the node to which a Redis client should connect, and notices when that choice
 // changes. Clients ask for it as they would ask a Redis Sentinel for its master.
+// This package is not part of the API, and may change in any release.
 package discovery
 
 import "slices"

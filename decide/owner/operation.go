@@ -5,6 +5,7 @@
 // message is here (decision.go).
 //
 // All times are Unix nanoseconds, and all durations are nanoseconds, unless a name ends in MS. DESIGN.md has the formats.
+// This package is not part of the API, and may change in any release.
 package owner
 
 import (

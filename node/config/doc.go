@@ -8,4 +8,5 @@
 //
 // Three things can change while the node runs: the settings that [Config.Tune] accepts, the
 // [Users], and each [Certificate].
+// This package is not part of the API, and may change in any release.
 package config

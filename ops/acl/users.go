@@ -9,6 +9,7 @@
 // bucket's client, and needs ~* for a bucket without one.
 //
 // A change needs a row in commands/users*_test.go, which have the real commands.
+// This package is not part of the API, and may change in any release.
 package acl
 
 import (

@@ -1,5 +1,6 @@
 // Package adminapi holds the JSON types of the admin server's routes, which the server encodes and
 // the command line decodes.
+// This package is not part of the API, and may change in any release.
 package adminapi
 
 // IncompleteParameter lets a backup, a list of usage, a restore or an undo go ahead while slots have no copy.

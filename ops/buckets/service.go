@@ -6,6 +6,7 @@
 // a Refund, an Explanation or a UsageQuery to its decide.Pipeline, and then reads the results.
 //
 // All times are Unix nanoseconds, and all durations are nanoseconds, unless a name ends in MS.
+// This package is not part of the API, and may change in any release.
 package buckets
 
 import (

@@ -15,4 +15,5 @@
 // Domains, rules and sets never change once they are built, so goroutines can share them.
 //
 // A change needs a case in tests/envoy, and a feature level if the files accept more.
+// This package is not part of the API, and may change in any release.
 package envoyconfig

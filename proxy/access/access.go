@@ -1,5 +1,6 @@
 // Package access defines how the HTTP and gRPC listeners check a caller's rights. Package node
 // implements the check with the same users as RESP.
+// This package is not part of the API, and may change in any release.
 package access
 
 import (

@@ -14,4 +14,5 @@
 // to 4 MiB causes one, and Envoy gets a denial if its password or its rights are wrong.
 //
 // A change needs a case in tests/envoy/testdata.
+// This package is not part of the API, and may change in any release.
 package envoy

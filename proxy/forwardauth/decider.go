@@ -5,6 +5,7 @@
 // Proxies can be set to let requests through while rlserver is unavailable, so no input may cause the status 503.
 //
 // A change needs a test in both packages, and the parameter in httpapi's openapi.yaml.
+// This package is not part of the API, and may change in any release.
 package forwardauth
 
 import (

@@ -3,17 +3,22 @@
 // describes all routes.
 //
 // A change needs openapi.yaml, and a row in TestTransportsAgree of the root package.
+// This package is not part of the API, and may change in any release.
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	_ "embed" // for openapi.yaml
+	"encoding/json/jsontext"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -227,3 +232,114 @@ func write(w http.ResponseWriter, status int, contentType string, body []byte) i
 	_, _ = w.Write(body) // fails only if the client has disconnected
 	return status
 }
+
+// call is the state of one request. Calls are reused, so that a decision allocates next to nothing.
+type call struct {
+	peer       string
+	remoteAddr func() string // returns peer
+
+	limited  io.LimitedReader
+	body     bytes.Buffer
+	bodyRead bool // the whole body has arrived
+	decoder  jsontext.Decoder
+	texts    []byte // backing array of the byte slices in req
+	reply    []byte
+
+	envelope envelope // of forward-auth
+
+	req   decide.Request
+	given decide.FieldSet // the fields of a JSON request that are present and not empty
+}
+
+// maxPooled is the size in bytes of the largest buffer that is reused.
+const maxPooled = 16 << 10
+
+// reset empties c, and reports whether its buffers are small enough to keep.
+func (c *call) reset() bool {
+	c.body.Reset()
+	c.req.Reset()
+	c.limited.R, c.bodyRead = nil, false
+	c.envelope = envelope{}
+	c.texts, c.given = c.texts[:0], 0
+	return max(c.body.Cap(), cap(c.texts)) <= maxPooled
+}
+
+// readBody reads r's body into c.body.
+func (c *call) readBody(r *http.Request) error {
+	var err error
+	if r.ContentLength <= maxBody {
+		c.limited = io.LimitedReader{R: r.Body, N: maxBody + 1}
+		_, err = c.body.ReadFrom(&c.limited)
+	}
+	switch {
+	case r.ContentLength > maxBody || c.body.Len() > maxBody:
+		return httpresult.Errorf(http.StatusRequestEntityTooLarge, "the body must be at most %d bytes", maxBody)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return httpresult.Errorf(http.StatusRequestTimeout, "the body did not arrive within --command-timeout")
+	case err != nil:
+		return invalidf("cannot read the body: %v", err)
+	}
+	c.bodyRead = true
+	return nil
+}
+
+func invalidf(format string, a ...any) error {
+	return httpresult.Errorf(http.StatusBadRequest, format, a...)
+}
+
+// quote formats a client's text for an error message.
+func quote(text string) string { return decide.Quote([]byte(text)) }
+
+// forwardAuthRoute is the route's name for Config.OnReply.
+const forwardAuthRoute = "forward-auth"
+
+// forwardAuth decides a visitor's request for a proxy, which may pass the reply on to the visitor.
+func (s *Server) forwardAuth(c *call, w http.ResponseWriter, r *http.Request) (int, error) {
+	admit(r)
+	if r.ContentLength != 0 {
+		skipBody(w) // nginx can announce the visitor's body without sending it
+	}
+	c.envelope = envelope{s, c, r}
+	status, wait, err := s.decider.Answer(s.ctx, w, &c.envelope)
+	if status != http.StatusOK {
+		return status, err
+	}
+	if !awaitTurn(w, r, wait) {
+		// The proxy has given up, or the server stops. Close the connection, because a
+		// 200 would come before the request's turn.
+		panic(http.ErrAbortHandler)
+	}
+	w.WriteHeader(http.StatusOK)
+	return http.StatusOK, nil
+}
+
+// envelope is a forward-auth request. Its parameters are in the query.
+type envelope struct {
+	s *Server
+	c *call
+	r *http.Request
+}
+
+// Login implements forwardauth.Envelope.
+func (e *envelope) Login(header string) (access.User, error) {
+	user, err := e.s.login(e.c, e.r, header)
+	if err != nil && header == forwardauth.ProxyLogin {
+		return nil, fmt.Errorf("the parameters read the visitor's Authorization, so the proxy's own must be in %s: %w", header, err)
+	}
+	return user, err
+}
+
+// RemoteAddr implements forwardauth.Envelope.
+func (e *envelope) RemoteAddr() string { return e.r.RemoteAddr }
+
+// Header implements forwardauth.Envelope.
+func (e *envelope) Header(name string) (values string, count int) {
+	if name == "Host" && e.r.Host != "" { // net/http removes it from r.Header
+		return e.r.Host, 1
+	}
+	all := e.r.Header[name]
+	return strings.Join(all, ","), len(all)
+}
+
+// ReadParams implements forwardauth.Envelope.
+func (e *envelope) ReadParams(p *forwardauth.Params) error { return p.ReadQuery(e.r.URL.RawQuery) }

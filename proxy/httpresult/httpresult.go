@@ -1,5 +1,6 @@
 // Package httpresult turns a result of the decision engine into what rate limit headers report, and an
 // error into a status and a problem. So visitors get the same responses through forward-auth and through Envoy.
+// This package is not part of the API, and may change in any release.
 package httpresult
 
 import (

@@ -2,6 +2,7 @@
 // with the most requests and denials, and each node's health. It gathers and merges the reports of all nodes.
 //
 // A change needs a test with the reports of several nodes.
+// This package is not part of the API, and may change in any release.
 package activity
 
 import (

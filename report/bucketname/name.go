@@ -1,4 +1,5 @@
 // Package bucketname names buckets as RL.TOP lists them, and leads from such a name back to its bucket.
+// This package is not part of the API, and may change in any release.
 package bucketname
 
 import (

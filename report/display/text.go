@@ -1,6 +1,7 @@
 // Package display formats names, numbers and policies for operators.
 //
 // A change needs a row in TestNumbers.
+// This package is not part of the API, and may change in any release.
 package display
 
 import (

@@ -1,5 +1,6 @@
 // Package top finds the buckets of policies and of Envoy's rules with the most requests and denials. DESIGN.md lists
 // its invariants.
+// This package is not part of the API, and may change in any release.
 package top
 
 import (

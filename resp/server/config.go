@@ -1,6 +1,7 @@
 // Package server accepts Redis client connections and moves bytes between their sockets and resp
 // sessions. It enforces connection limits and timeouts, and serves each connection on its own
 // goroutine or on a shared epoll event loop.
+// This package is not part of the API, and may change in any release.
 package server
 
 import (

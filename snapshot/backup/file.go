@@ -1,3 +1,7 @@
+// Package backup reads and writes backup files, and decides what a restore changes. DESIGN.md has the format.
+//
+// New replicated data needs a part here, and a case in tests/cli.
+// This package is not part of the API, and may change in any release.
 package backup
 
 import (

@@ -1,5 +1,6 @@
 // Package cli has the command line of rlserver, which cobra parses. Each subcommand is a function of its
 // arguments and streams, so that it can be tested without a process.
+// This package is not part of the API, and may change in any release.
 package cli
 
 import (

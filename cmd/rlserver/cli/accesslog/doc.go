@@ -2,4 +2,5 @@
 //
 // A change needs a row in TestLines. A new format needs a description in formats.go, and a row in
 // TestReplayFormats of cmd/rlserver/cli.
+// This package is not part of the API, and may change in any release.
 package accesslog

@@ -3,4 +3,5 @@
 // columns rather than quote cells, because any cell may hold a misplaced key.
 //
 // A change needs a row in TestSpreadsheets.
+// This package is not part of the API, and may change in any release.
 package recordfile

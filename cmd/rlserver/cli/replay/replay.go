@@ -1,5 +1,6 @@
 // Package replay shows from an access log whom limits would have denied. It reads each request as
 // forward-auth does, and decides it with the server's engine on the log's clock.
+// This package is not part of the API, and may change in any release.
 package replay
 
 import (

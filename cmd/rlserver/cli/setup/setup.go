@@ -4,6 +4,7 @@
 // The operator's folder has the secrets, the CA and the choices of earlier runs. All other files follow from those
 // and the templates, except the nodes' certificates. The same templates give the files in examples/proxies, which
 // make docs writes.
+// This package is not part of the API, and may change in any release.
 package setup
 
 import (
