@@ -49,7 +49,7 @@ func newWords() []Word {
 		attrWord(),
 		perWord(),
 		textWord("SCOPE", "names a group of policies, of which only the most specific match applies. "+
-			"The scope `"+DefaultScope+"` is the same as none", func(p *Policy) *string { return &p.Scope }),
+			"Except in an exemption, the scope `"+DefaultScope+"` is the same as none", func(p *Policy) *string { return &p.Scope }),
 		numberWord("PRIORITY", "makes the policy replace all of its scope that have a lower priority. The range is "+
 			"-1000000000 to 1000000000, and the default is 0", -MaxPriority, MaxPriority, func(p *Policy) *int64 { return &p.Priority }),
 		respelled(input.UsualFallback,
