@@ -8,7 +8,7 @@ import (
 
 // The Makefile sets these with the linker's -X flag.
 var (
-	version = "0.8.0-dev"
+	version = "0.9.0-dev"
 	commit  string //nolint:gochecknoglobals // the linker can set only a global; empty after a plain go build
 )
 

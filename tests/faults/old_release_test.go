@@ -15,10 +15,10 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-const upgradeAdvice = "old runs a release before 0.7.0: " +
-	"stop all nodes and gateways and upgrade them together, or go through 0.7.0"
+const upgradeAdvice = "old runs a release before 0.8.0: " +
+	"stop all nodes and gateways and upgrade them together, or go through 0.8.0"
 
-// openOldBus returns the bus of a node or gateway that greets with the feature level of release 0.6.0.
+// openOldBus returns the bus of a node or gateway that greets with the feature level of release 0.7.0.
 func openOldBus(t *testing.T, clusterSecrets, gatewaySecrets []string) *bus.Bus {
 	t.Helper()
 	credentials, err := bus.FromSecretLists(clusterSecrets, gatewaySecrets)
