@@ -197,13 +197,12 @@ func TestTwoRules(t *testing.T) {
 	}
 }
 
-// TestConflictingSettings checks that URI and Address are not ignored where they cannot take effect.
+// TestConflictingSettings checks that APIKey and Address are not ignored where they cannot take effect.
 func TestConflictingSettings(t *testing.T) {
 	t.Parallel()
 	limiter := offlineClient(t, client.Options{})
 	for i, rule := range []httplimit.Rule{
-		{URI: true, Limit: client.PerHour(1)},
-		{URI: true, Endpoint: httplimit.Route(nil)},
+		{APIKey: httplimit.Header("X-Api-Key"), Limit: client.PerHour(1)},
 		{Address: &httplimit.Proxies{}, Limit: client.PerHour(1)},
 	} {
 		var failure error
