@@ -28,7 +28,7 @@ func TotalsOf(node Node, now int64) activity.Report {
 		NotReady: errorText(node.Ready()), Stuck: errorText(node.Live()),
 		NoLeader: s.Cluster.Leader == "", NoLease: self != nil && !self.Lease.Held,
 		Keys: s.Keys, Memory: s.MemoryBuckets, MemoryLimit: s.MemoryLimit, Connections: s.Clients, Recent: totals,
-		Verdicts: s.Cluster.Verdicts, Judged: true, AllPolicies: true,
+		Verdicts: s.Cluster.Verdicts, AllPolicies: true,
 	}
 	if s.Disk.Stopped {
 		h.Disk = "the disk is full or failing"

@@ -14,8 +14,7 @@ import (
 // Labels stores a bucket under a key with labels in place of its secrets; see policy.Labeled. What an earlier
 // release has stored with the secrets moves there. Only the owner of a slot moves entries, and its copies follow.
 type Labels struct {
-	store   *Store
-	allowed atomic.Pointer[func() bool] // set by UseIf
+	store *Store
 	// marked has, by BucketName, the names whose values some requests mark as secrets.
 	marked    atomic.Pointer[map[string][]string]
 	unchecked slotSet     // the slots that may have secrets
@@ -29,19 +28,9 @@ func (l *Labels) drop() {
 	l.met.Store(true)
 }
 
-// UseIf makes the store keep secrets as they come unless allowed returns true, which it must not while a node that
-// does not know labels may get the buckets.
-func (l *Labels) UseIf(allowed func() bool) { l.allowed.Store(&allowed) }
-
-// InUse reports what the function of UseIf returns, or true without one.
-func (l *Labels) InUse() bool {
-	allowed := l.allowed.Load()
-	return allowed == nil || (*allowed)()
-}
-
 // HasDroppedSecrets reports whether, since its last such report, the files may have got a secret that only a new
 // snapshot removes.
-func (l *Labels) HasDroppedSecrets() bool { return l.InUse() && l.dropped.Swap(false) }
+func (l *Labels) HasDroppedSecrets() bool { return l.dropped.Swap(false) }
 
 // asStored returns r, or a copy with the key under which the store counts it. No slot may be locked.
 func (l *Labels) asStored(slot uint16, r *Record, now int64) *Record {
@@ -67,7 +56,7 @@ func (l *Labels) storedKey(slot uint16, key []byte, now int64) []byte {
 		l.learnMarks(labeled)
 		return l.relabel(sl, l.storedKey(slot, policy.Unmarked(key), now), labeled, now)
 	}
-	mayHaveSecrets := !bytes.Equal(labeled, key) && (l.unchecked.has(slot) || !l.InUse())
+	mayHaveSecrets := !bytes.Equal(labeled, key) && l.unchecked.has(slot)
 	if mayHaveSecrets {
 		labeled = l.relabel(sl, key, labeled, now)
 	}
@@ -85,7 +74,7 @@ func (l *Labels) relabel(sl *slot, plain, labeled []byte, now int64) []byte {
 		return labeled
 	}
 	sl.mu.Lock()
-	mayMove := !sl.replica && l.InUse()
+	mayMove := !sl.replica
 	sl.mu.Unlock()
 	switch {
 	case mayMove && l.holds(sl, plain):
@@ -189,7 +178,7 @@ func (l *Labels) noteSecrets(slot uint16, records []Record) {
 func (l *Labels) MoveSecrets(clock func() int64, serves func(slot uint16) bool) {
 	var slice yield.Slice
 	l.unchecked.each(func(slot uint16) {
-		if !serves(slot) || !l.InUse() {
+		if !serves(slot) {
 			return
 		}
 		view := l.store.view()

@@ -11,7 +11,7 @@ import (
 
 const dayOfLabels = 24 * 3600 * second
 
-// secretAsks returns, for a request with a secret as its client or token, the bucket as the last release names it,
+// secretAsks returns, for a request with a secret as its client or token, the bucket as an early release names it,
 // and as this one does.
 func secretAsks(per string) (plain, current Ask) {
 	key := []byte("\x01p\x01" + string(rune(len(per))) + per + "\x06canary")
@@ -28,22 +28,34 @@ func hasCanary(s *Store, slot uint16, now int64) (found bool) {
 	return found
 }
 
+// installWithSecret gives s the entries of another store, under the keys that a release without labels has stored.
+func installWithSecret(s, from *Store, plain Ask, now int64) {
+	from.Records(plain.Slot, now, func(_ int64, records []Record) {
+		records = slices.Clone(records)
+		for i, r := range records {
+			if bucket := r.kind().bucketKey(r.Key); bucket != nil {
+				records[i] = *r.withBucket(bucket, plain.Key)
+			}
+		}
+		s.Install(plain.Slot, records, now, 0)
+	})
+}
+
 func TestLabelKeepsAllThatABucketHas(t *testing.T) {
 	for _, per := range []string{"client", "token"} {
 		plain, current := secretAsks(per)
 		plain.Penalty, current.Penalty = 60*second, 60*second
-		s, mirror, upgraded := newStore(t, collect(ForReplica)), newStore(t), false
-		s.Labels.UseIf(func() bool { return upgraded })
+		s, mirror, old := newStore(t, collect(ForReplica)), newStore(t), newStore(t)
 		now := start + dayOfLabels
-		decideAll(t, s, take(7), start, plain)
-		decideAll(t, s, take(4), now, plain)
-		decideAll(t, s, take(7), now, plain) // starts the penalty
-		replicate(s, mirror, ForReplica, now)
-		if !hasCanary(mirror, plain.Slot, now) || s.Labels.HasDroppedSecrets() {
-			t.Fatalf("%s: the key has changed before all nodes can find it", per)
+		decideAll(t, old, take(7), start, plain)
+		decideAll(t, old, take(4), now, plain)
+		decideAll(t, old, take(7), now, plain) // starts the penalty
+		installWithSecret(s, old, plain, now)
+		installWithSecret(mirror, old, plain, now)
+		if !hasCanary(mirror, plain.Slot, now) {
+			t.Fatalf("%s: a copy has changed the key", per)
 		}
 
-		upgraded = true
 		if allowed, _ := decideAll(t, s, take(1), now, current); allowed {
 			t.Errorf("%s: the penalty is lost", per)
 		}
@@ -54,7 +66,7 @@ func TestLabelKeepsAllThatABucketHas(t *testing.T) {
 				t.Errorf("%s: the secret stays in the store or in its files", per)
 			}
 			if _, out := decideAll(t, s, take(1), now, plain); out[0].Remaining != 5 || hasCanary(s, plain.Slot, now) {
-				t.Errorf("%s: the request of an old gateway gets %+v", per, out[0])
+				t.Errorf("%s: a request without marks gets %+v", per, out[0])
 			}
 			if ended := s.Accounts.Bill(plain.Slot, plain.Key, now).Ended; len(ended) != 1 || ended[0].Used != 7 {
 				t.Errorf("%s: the previous window is %+v", per, ended)
@@ -64,14 +76,13 @@ func TestLabelKeepsAllThatABucketHas(t *testing.T) {
 	}
 }
 
-// After a rollback, the old release counts under the secret, beside the bucket with the label.
+// Stored data can have a count under the secret, beside the bucket with the label.
 func TestLabelAddsBothCounts(t *testing.T) {
 	plain, _ := secretAsks("token")
 	s, old := newStore(t), newStore(t, collect(ForReplica))
-	old.Labels.UseIf(func() bool { return false })
 	decideAll(t, s, take(3), start, plain)
 	decideAll(t, old, take(4), start, plain)
-	old.Records(plain.Slot, start, func(_ int64, records []Record) { s.Install(plain.Slot, records, start, 0) })
+	installWithSecret(s, old, plain, start)
 
 	s.Labels.MoveSecrets(func() int64 { return start }, func(uint16) bool { return false })
 	if !hasCanary(s, plain.Slot, start) {

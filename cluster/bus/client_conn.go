@@ -108,7 +108,7 @@ func (l *clientConn) queueCall(f frame, timeout time.Duration, done func([]byte,
 func (l *clientConn) freeID() uint32 {
 	for {
 		l.lastID++
-		if _, taken := l.pending[l.lastID]; !taken && l.lastID != unusedID {
+		if _, taken := l.pending[l.lastID]; !taken {
 			return l.lastID
 		}
 	}

@@ -24,9 +24,6 @@ const (
 	answerWithdrawn = 4 // the server discarded its reply (too long, or Condition false); ignore payload
 )
 
-// unusedID is the id that no call gets, because release 0.7.0 would not answer it.
-const unusedID = 0
-
 // errFrame means that the peer sent a malformed frame or exceeded MaxFrame. It ends the connection.
 var errFrame = errors.New("bus: malformed frame")
 

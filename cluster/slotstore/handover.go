@@ -51,9 +51,6 @@ func (h *Handover) Copy(all []raftfsm.SlotVersion) ([]byte, error) {
 			return nil, err
 		}
 		h.buckets.Records(sv.Slot, now, func(_ int64, records []state.Record) {
-			if !h.buckets.Labels.InUse() { // a member is older than feature level 11
-				dropOldIDs(records, now)
-			}
 			section.Records = records
 			err = errors.Join(err, w.Slot(&section))
 		})
@@ -65,17 +62,6 @@ func (h *Handover) Copy(all []raftfsm.SlotVersion) ([]byte, error) {
 		return nil, err
 	}
 	return out.Bytes(), nil
-}
-
-// dropOldIDs leaves the quotas among records only the request IDs that a rate would have. Release 0.7.0 keeps no
-// others, and refuses a handover of which it has not kept everything.
-func dropOldIDs(records []state.Record, now int64) {
-	for i := range records {
-		b := &records[i].Bucket
-		if b.Reservations != nil && records[i].Spec.IsQuota() && !b.Reservations.Shed(now, limit.EndedTTL) {
-			b.Reservations = nil
-		}
-	}
 }
 
 // Weigh implements cluster.Config.Weigh. It returns the memory of a slot in bytes.

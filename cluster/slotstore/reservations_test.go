@@ -76,18 +76,3 @@ func TestChecksumCoversIDs(t *testing.T) {
 		seen[c.sum] = true
 	}
 }
-
-func TestOldReleaseGetsOnlyRecentIDs(t *testing.T) {
-	const now = 1e18
-	for age, kept := range map[int64]int{limit.EndedTTL - 1: 2, limit.EndedTTL: 1, limit.InFlightTTL: 0} {
-		records := []state.Record{{Spec: limit.Spec{Limit: 9, Window: limit.MaxWindow, Burst: 9}}}
-		r := &records[0]
-		for _, req := range []limit.Request{{ID: 1}, {ID: 2, End: true}} {
-			limit.Decide(r.Spec, r.Spec, &r.Bucket, now, req)
-		}
-		dropOldIDs(records, now+age)
-		if ids := r.Bucket.Reservations; len(ids.InFlight())+len(ids.Ended()) != kept {
-			t.Errorf("after %d ns, the IDs are %+v", age, ids)
-		}
-	}
-}

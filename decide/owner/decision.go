@@ -69,8 +69,6 @@ type Message struct {
 	// NewestPolicy is the newest policy version that the sender knows. The owner prefers
 	// its own policies if they are newer. With 0, it always uses the sender's specs.
 	NewestPolicy uint64
-	// NamesPolicies makes Append write each bucket's Policy. Release 0.7.0 refuses such a message.
-	NamesPolicies bool
 
 	refs []policy.Ref // the memory into which Read decodes those
 }
@@ -103,7 +101,7 @@ func (w *Message) Append(b []byte) []byte {
 	if flags&flagRequestID != 0 {
 		b = binary.BigEndian.AppendUint64(b, w.Request.ID)
 	}
-	if w.NamesPolicies {
+	if w.Policies {
 		b = w.appendPolicies(b)
 	}
 	return b
@@ -166,7 +164,7 @@ func (w *Message) Read(b []byte) error {
 		w.Request.ID = r.BigEndian64()
 		r.Require(w.Request.ID != 0)
 	}
-	if w.NamesPolicies = w.Policies && r.Len() > 0; w.NamesPolicies {
+	if w.Policies && r.Len() > 0 {
 		w.readPolicies(&r)
 	}
 	r.Require(!w.Request.Ends() || w.Request.Check() == nil)

@@ -25,7 +25,6 @@ func FuzzWireRequest(f *testing.F) {
 	f.Add(one.Append(nil))
 	q.ID = state.TakeID{By: 1 << 63, N: 7}
 	f.Add(q.Append(nil))
-	q.NamesPolicies = true
 	q.Buckets[1].Spec = limit.Spec{Algorithm: limit.FixedWindow, Limit: 9, Window: policy.QuotaWindow, Burst: 9}
 	q.Buckets[1].Policy = &policy.Ref{Name: []byte("pro"), Version: 3, Limit: 7}
 	f.Add(q.Append(nil))
@@ -47,10 +46,10 @@ func TestChargeNamesItsPolicy(t *testing.T) {
 	daily := limit.Spec{Algorithm: limit.FixedWindow, Limit: 9, Window: policy.QuotaWindow, Burst: 9}
 	sent := Message{Policies: true, Request: limit.Request{Cost: 1}, Buckets: []policy.Ask{
 		{Key: []byte("a"), Spec: daily},
-		{Key: []byte("b"), Spec: daily, Policy: &policy.Ref{Name: []byte("pro"), Version: 3, Limit: 7}},
+		{Key: []byte("b"), Spec: daily},
 	}}
 	unnamed := sent.Append(nil)
-	sent.NamesPolicies = true
+	sent.Buckets[1].Policy = &policy.Ref{Name: []byte("pro"), Version: 3, Limit: 7}
 	named := sent.Append(nil)
 	if added := hex.EncodeToString(bytes.TrimPrefix(named, unnamed)); added != "010370726f0307" {
 		t.Errorf("the name adds %s", added)

@@ -152,8 +152,7 @@ type Inspect struct {
 	Others []state.Info // a key's further buckets in use; see InspectAll
 }
 
-// InspectAll returns an Inspect that also sets Others. Release 0.7.0 cannot read those, so only a request for a key with a
-// spec gets them. An owner of that release ignores the spec.
+// InspectAll returns an Inspect that also sets Others. It asks for them by naming the key with any spec.
 func InspectAll(bucket Bucket) *Inspect {
 	if bucket.Rule == nil {
 		bucket = OfLimit(bucket.Ref.Key, limit.Spec{Limit: 1, Window: limit.MinWindow})

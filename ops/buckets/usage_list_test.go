@@ -288,19 +288,15 @@ func TestListNamesThePolicyOfTheCharge(t *testing.T) {
 	}
 }
 
+// The charge of a rate names no policy.
 func TestListGuessesNoPolicy(t *testing.T) {
-	hasOldOwner := func(_ int, cfg *memcluster.Config) { cfg.Forwarding.HasOldOwner = func() bool { return true } }
 	client := memcluster.KeyOn(1, "client")
-	for name, window := range map[string]string{"a quota during an upgrade": monthly, "a rate": " WINDOW 1h"} {
-		t.Run(name, func(t *testing.T) {
-			n := memcluster.NewPair(t, policy.OnErrorError, hasOldOwner).Nodes[0]
-			set := func(tier string, limit int) string {
-				return fmt.Sprintf("RL.POLICY.SET %[1]s TIER %[1]s BUCKET b LIMIT %d%s", tier, limit, window)
-			}
-			n.MustSend(set("free", 100), set("pro", 1000), set("team", 1000), "RL.CHECK "+client+" TIER free COST 50")
-			expectList(t, n, "b", client+": free 50/100+0")
-			n.MustSend("RL.CHECK " + client + " TIER team COST 50")
-			expectList(t, n, "b", client+":  100/1000+0")
-		})
+	n := memcluster.NewPair(t, policy.OnErrorError).Nodes[0]
+	set := func(tier string, limit int) string {
+		return fmt.Sprintf("RL.POLICY.SET %[1]s TIER %[1]s BUCKET b LIMIT %d WINDOW 1h", tier, limit)
 	}
+	n.MustSend(set("free", 100), set("pro", 1000), set("team", 1000), "RL.CHECK "+client+" TIER free COST 50")
+	expectList(t, n, "b", client+": free 50/100+0")
+	n.MustSend("RL.CHECK " + client + " TIER team COST 50")
+	expectList(t, n, "b", client+":  100/1000+0")
 }

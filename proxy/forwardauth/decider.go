@@ -153,8 +153,8 @@ func (d *Decider) checkError(c *call, err error) error {
 }
 
 // bodyHeader is the response header that has the visitor's body, for a proxy that asks for another status than
-// 429. Such a proxy writes the response itself, and nginx cannot read a body for that. Release 0.7.0 sends the
-// header only for a busy denial, and its file for nginx reads it under this name.
+// 429. Such a proxy writes the response itself, and nginx cannot read a body for that. Every denial has it,
+// although its name says busy, because the installed files for nginx read it under this name.
 const bodyHeader = "X-Ratelimit-Busy"
 
 var grpcType = regexp.MustCompile(`^application/grpc($|[+;])`)

@@ -45,7 +45,6 @@ type Health struct {
 	Restart      uint64      // the Raft log index of a restart; Policies lacks the earlier uses of older policies
 	Certificates []Certificate
 	Verdicts     []Verdict // on any node
-	Judged       bool      // always true; without it, a node of release 0.7.0 ignores Verdicts
 }
 
 // Tokens is the state of a node's check of visitors' tokens. It is zero without --jwks.

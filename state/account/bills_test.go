@@ -422,16 +422,13 @@ func TestGrantThatTheOwnerLearnsLateCountsOnce(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, namesNoPolicy := range []bool{false, true} {
-				o, sender := newOwner(t, threePlans), newOwner(t, threePlans)
-				o.namesNoPolicy, sender.namesNoPolicy = namesNoPolicy, namesNoPolicy
-				sender.grant(50)
-				o.now = sender.now
-				arrive(o, sender)
-				o.grant(50)
-				if terms := o.bill().Current; terms.Over(1207) != 157 {
-					t.Errorf("without names: %t: got %+v, want 157 units over", namesNoPolicy, terms)
-				}
+			o, sender := newOwner(t, threePlans), newOwner(t, threePlans)
+			sender.grant(50)
+			o.now = sender.now
+			arrive(o, sender)
+			o.grant(50)
+			if terms := o.bill().Current; terms.Over(1207) != 157 {
+				t.Errorf("got %+v, want 157 units over", terms)
 			}
 		})
 	}

@@ -19,10 +19,6 @@ type Terms struct {
 // Former is what a window had when it last got a lower plan, in units.
 type Former struct {
 	Limit, Overage, Used int64
-
-	// MayBeGrant says that a charge without a policy's name has brought Limit. It may then include a grant that has
-	// not reached this node yet.
-	MayBeGrant bool
 }
 
 // known reports whether t has a plan.
@@ -46,16 +42,11 @@ func (t Terms) Overage() int64 {
 
 // WithPlan returns the terms of a window with the given used units after a change of its plan.
 func (t Terms) WithPlan(next policy.Plan, used int64) Terms {
-	if t.Former.MayBeGrant && next.Granted > 0 && next.Total() == t.Former.Limit {
-		t.Former = Former{}
-	}
 	lower := next.Limit < t.Plan.Limit || next.Overage < t.Plan.Overage
 	onlyNamed := t.Plan.Name == "" && t.Plan.Total() == next.Total() && t.Plan.Overage == next.Overage // its limit had the grant
 	exceedsFormer := used > t.Former.Used || t.Plan.Limit > t.Former.Limit
 	if lower && exceedsFormer && !onlyNamed {
 		t.Former = Former{Limit: t.Included() - t.Plan.Granted, Overage: t.Overage(), Used: used}
-		isUnnamed := t.Plan.Name == "" && t.Plan.Granted == 0
-		t.Former.MayBeGrant = isUnnamed && t.Former.Limit == t.Plan.Limit && t.Plan.Overage == next.Overage
 	}
 	t.Plan = next
 	return t
@@ -86,9 +77,7 @@ func (f Former) joined(other Former, units int64) Former {
 	if f.Limit > 0 && f.Limit < other.Limit { // the units of f came after the higher plan
 		other.Limit = min(other.Limit, other.Used)
 	}
-	if f.Limit < other.Limit {
-		f.Limit, f.MayBeGrant = other.Limit, other.MayBeGrant
-	}
+	f.Limit = max(f.Limit, other.Limit)
 	f.Overage = max(f.Overage, other.Overage)
 	f.Used = max(f.Used+units, other.Used)
 	return f
@@ -101,8 +90,8 @@ func unitsOf(t *Terms) [6]*int64 {
 
 // The flags in the encoding of Terms.
 const (
-	flagSent = 1 << iota
-	flagMayBeGrant
+	flagSent    = 1 << iota
+	flagRetired // release 0.8.0 may have set it, and it means nothing
 )
 
 // Append encodes t for files and for other nodes.
@@ -110,9 +99,6 @@ func (t Terms) Append(b []byte) []byte {
 	b = append(wire.AppendBytes(b, t.Plan.Name), 0)
 	if t.Plan.Sent {
 		b[len(b)-1] |= flagSent
-	}
-	if t.Former.MayBeGrant {
-		b[len(b)-1] |= flagMayBeGrant
 	}
 	for _, n := range unitsOf(&t) {
 		b = binary.AppendUvarint(b, uint64(*n))
@@ -123,8 +109,8 @@ func (t Terms) Append(b []byte) []byte {
 // ReadTerms decodes and validates the result of Terms.Append.
 func ReadTerms(r *wire.Reader) (t Terms) {
 	t.Plan.Name = string(r.Bytes())
-	flags := r.AtMost(flagSent | flagMayBeGrant)
-	t.Plan.Sent, t.Former.MayBeGrant = flags&flagSent != 0, flags&flagMayBeGrant != 0
+	flags := r.AtMost(flagSent | flagRetired)
+	t.Plan.Sent = flags&flagSent != 0
 	for _, n := range unitsOf(&t) {
 		*n = r.AtMost(limit.MaxUnits)
 	}

@@ -9,9 +9,11 @@ import (
 
 func TestTermsKeepTheirFlags(t *testing.T) {
 	for _, sent := range []bool{false, true} {
-		for _, mayBeGrant := range []bool{false, true} {
-			want := Terms{Plan: policy.Plan{Name: "pro", Limit: 1000, Sent: sent}, Former: Former{Limit: 1050, MayBeGrant: mayBeGrant}}
-			r := wire.NewReader(want.Append(nil))
+		for _, storedFlag := range []byte{0, flagRetired} {
+			want := Terms{Plan: policy.Plan{Name: "pro", Limit: 1000, Sent: sent}, Former: Former{Limit: 1050}}
+			stored := want.Append(nil)
+			stored[len(wire.AppendBytes(nil, want.Plan.Name))] |= storedFlag
+			r := wire.NewReader(stored)
 			if got := ReadTerms(&r); got != want || r.Err() != nil {
 				t.Errorf("got %+v and %v, want %+v", got, r.Err(), want)
 			}

@@ -67,13 +67,13 @@ func TestDenialIsJSON(t *testing.T) {
 	})
 }
 
-// TestNginxDenialWithoutABody has a limiter that sends nginx no body for a denial, as release 0.7.0 does.
+// TestNginxDenialWithoutABody has a limiter that sends nginx no body for a denial.
 func TestNginxDenialWithoutABody(t *testing.T) {
 	t.Parallel()
 	servertest.Need(t, nginx().probe...)
-	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
-	defer old.Close()
-	got := nginx().start(t, old.Listener.Addr().String()).expect(t, request{line: "GET /a.html"}, http.StatusTooManyRequests)
+	limiter := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	defer limiter.Close()
+	got := nginx().start(t, limiter.Listener.Addr().String()).expect(t, request{line: "GET /a.html"}, http.StatusTooManyRequests)
 	if got.body != `{"title":"Too many requests","status":429}`+"\n" || got.header.Get("Content-Type") != httprate.ProblemType {
 		t.Errorf("got %v %s", got.header, got.body)
 	}

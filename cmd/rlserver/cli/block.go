@@ -82,9 +82,6 @@ func block(c *call) action {
 		case (len(f.Selected) > 0 || f.body.DryRun) && f.from == "":
 			return errors.New("--select and --dry-run need --from FILE")
 		}
-		if err := address.CheckWide(address.Plain(about.Range)); err != nil && !f.AllowWide { // older nodes do not check
-			return fmt.Errorf("%w; --allow-wide accepts any range but /0", err)
-		}
 		return f.send(ctx, c, adminapi.BlockPath, about)
 	}
 }
