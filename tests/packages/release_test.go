@@ -80,9 +80,7 @@ func testNodeRelease(t *testing.T, p *project) {
 	release, node := lastRelease(t), []string{"node", "--input-type=module", "-e"}
 	inParallel(t, "manual", func(t *testing.T) { p.runManual(t, release, "js", node...) })
 	inParallel(t, "worker", func(t *testing.T) {
-		// The changelog has this step of the upgrade: a duration needs its unit.
-		worker := strings.Replace(workerOf(t, "js"), ", seconds, ", ", `${seconds}s`, ", 1)
-		p.runWorker(t, worker+"await call(process.argv[1]);", node...)
+		p.runWorker(t, workerOf(t, "js")+"await call(process.argv[1]);", node...)
 	})
 	for _, name := range []string{"express", "fastify"} {
 		inParallel(t, name, func(t *testing.T) {

@@ -168,7 +168,7 @@ func TestNginxKeepsItsConnectionAfterADenial(t *testing.T) {
 	servertest.Need(t, nginx().probe...)
 	node := startNode(t, servertest.FreeAddr(t), examplePassword)
 	ops := operator(t, node)
-	for _, name := range []string{"current", "0.7.0"} {
+	for _, name := range []string{"current", "last"} {
 		p := nginx()
 		if name != "current" {
 			p.files = filepath.Join(servertest.Release(t, "../..", name), "examples/proxies/nginx")

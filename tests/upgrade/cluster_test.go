@@ -42,6 +42,8 @@ type cluster struct {
 	level int           // the feature level of the release that stores the data
 	lead  time.Duration // if set, how long storing the quotas may take before their billing date
 
+	keepsCounts bool // as in release
+
 	slots   []any    // the reply to RL.SLOT.LIST when the cluster last settled
 	written bool     // some nodes may not have applied the last change yet
 	buckets []string // the copies of the folders of buckets, for which $BUCKETS stands in a step
@@ -61,7 +63,7 @@ func (c *cluster) add(name, kept string, flags ...string) *node {
 // newProcesses prepares a standalone node, or a cluster that the first node bootstraps.
 func newProcesses(t *testing.T, r release, size int, flags ...string) *cluster {
 	t.Helper()
-	c := &cluster{t: t, level: r.level}
+	c := &cluster{t: t, level: r.level, keepsCounts: r.keepsCounts}
 	discovery := []string{"--bootstrap-expect", "1"}
 	for i := range size {
 		name := fmt.Sprint("n", i+1)
@@ -318,16 +320,16 @@ func (c *cluster) record(request string, fields ...string) step {
 	return step{request, having("%s", strings.Join(words, " "))}
 }
 
-// run runs a subcommand against a node, with the node's own program.
-func (c *cluster) run(n *node, args ...string) {
+// run runs a subcommand against a node, with the node's own program, and returns its output.
+func (c *cluster) run(n *node, args ...string) string {
 	c.t.Helper()
 	c.awaitApplied()
-	run(c.t, n.Program, append(args, "--url", n.adminURL())...)
 	c.written = true
+	return run(c.t, n.Program, append(args, "--url", n.adminURL())...)
 }
 
-// run runs a subcommand, which must succeed. An empty program is the current code.
-func run(t *testing.T, program string, args ...string) {
+// run runs a subcommand, which must succeed, and returns its output. An empty program is the current code.
+func run(t *testing.T, program string, args ...string) string {
 	t.Helper()
 	var result servertest.Result
 	if program == "" {
@@ -338,6 +340,7 @@ func run(t *testing.T, program string, args ...string) {
 	if result.Exit != 0 {
 		t.Fatalf("rlserver %q: %+v", args, result)
 	}
+	return result.Stdout
 }
 
 // check sends requests that change nothing through every node. Only members have a history and domains to export.
@@ -374,6 +377,9 @@ func (c *cluster) change(steps []step) {
 		case "rlserver":
 			if at := slices.Index(words, "$BUCKETS"); at >= 0 {
 				words = slices.Replace(words, at, at+1, c.buckets...)
+			}
+			if at := slices.Index(words, "$FILE"); at >= 0 {
+				words[at] = servertest.WriteFile(c.t, "file.csv", s.reply+"\n")
 			}
 			c.run(n, words[1:]...)
 		default:

@@ -23,6 +23,8 @@ type data struct {
 	quotas   []*quotas
 	mistakes []mistake
 	history  []step
+
+	imports, imported []step // the changes that try to add revoked API keys, and what holds after them
 }
 
 // counter is a bucket, and what the test has charged to it.
@@ -69,6 +71,9 @@ func (d *data) store(prefix string) {
 		{9, d.storePauses},
 		{10, d.storeFair},
 		{11, d.storeSeveralLimits},
+		{11, d.storeSharedPlans},
+		{11, d.storeSecrets},
+		{11, d.storeRevoked},
 	} {
 		if d.level >= kind.level {
 			kind.store(prefix)
@@ -425,6 +430,77 @@ func (d *data) storeSeveralLimits(prefix string) {
 	}
 }
 
+// storeSharedPlans stores two plans that share a bucket without BUCKET, and renames the first. The script adds a third.
+func (d *data) storeSharedPlans(prefix string) {
+	d.t.Helper()
+	words := fmt.Sprintf("ENDPOINT /%s-shared ALGO fixed-window WINDOW 1y ANCHOR %s", prefix, farAnchor().Format(anchorLayout))
+	trial, paid, added := prefix+"-trial", prefix+"-paid", prefix+"-added"
+	request := func(client, tier string) string {
+		return fmt.Sprintf("%s TIER %s ENDPOINT /%s-shared", client, tier, prefix)
+	}
+	d.policy(trial, "LIMIT 500 "+words)
+	d.policy(paid, "LIMIT 900 "+words)
+	clients := keys(prefix + "-sharer")
+	for i, client := range clients {
+		d.tell("RL.CHECK %s COST %d", request(client, trial), 100+i)
+		d.tell("RL.CHECK %s COST 20", request(client, paid))
+	}
+	renamed := prefix + "-starter"
+	exported := d.run(d.members()[0], "policies", "export")
+	d.apply("policies apply", "policies.yaml", strings.Replace(exported, "name: "+trial, "name: "+renamed, 1))
+
+	d.changes = append(d.changes, step{fmt.Sprintf("RL.POLICY.SET %[1]s TIER %[1]s LIMIT 700 %s", added, words), more})
+	for i, client := range clients {
+		usage := func(tier, policy string, used int) step {
+			return step{"RL.USAGE " + request(client, tier), having("policy=%s used=%d", policy, used+i)}
+		}
+		d.before = append(d.before, usage(trial, renamed, 120), usage(paid, paid, 120))
+		d.changes = append(d.changes, step{"RL.CHECK " + request(client, trial) + " COST 5", having("allowed=1")})
+		d.after = append(d.after, usage(trial, renamed, 125), usage(paid, paid, 125), usage(added, added, 125))
+	}
+}
+
+// storeSecrets charges buckets whose names have a secret, or from feature level 11 a label in its place.
+func (d *data) storeSecrets(prefix string) {
+	d.t.Helper()
+	for i, row := range []struct{ words, request string }{
+		{"PER token", "ATTR token %s"},
+		{"PER client,session_id", "ATTR session_id %s"},
+		{"PER query.key", "URI /?key=%s"},
+		{"PER path.1 ENDPOINT /hooks/*", "URI /hooks/%s"},
+	} {
+		name := fmt.Sprint(prefix, "-secret-", i)
+		d.policy(name, "LIMIT 1000 WINDOW "+window+" "+row.words)
+		for _, secret := range keys("canary-7f3K9xQ2-" + prefix) {
+			d.count(1000, "RL.CHECK visitor TIER %s "+row.request, name, secret)
+		}
+	}
+}
+
+// storeRevoked revokes an API key, and deletes a record with another. The history forgets both changes, so that only
+// the stored set of revoked keys keeps them out of the script's import.
+func (d *data) storeRevoked(prefix string) {
+	d.t.Helper()
+	tier, rotated, deleted := prefix+"-revoked", prefix+"-rotated", prefix+"-departed"
+	d.policy(tier, "LIMIT 5 WINDOW 1m")
+	d.tell("RL.CLIENT.SET %[1]s TIER %[2]s APIKEY test-old-%[1]s APIKEY test-new-%[1]s", rotated, tier)
+	d.apply("clients set "+rotated+" --revoke-key-file", "old.key", "test-old-"+rotated)
+	d.run(d.members()[0], "history", "forget", d.lastChange())
+	d.tell("RL.CLIENT.SET %[1]s TIER %[2]s APIKEY test-old-%[1]s", deleted, tier)
+	d.tell("RL.CLIENT.DEL %s", deleted)
+	d.run(d.members()[0], "history", "forget", d.lastChange())
+
+	file := "client,tier,api_key"
+	for _, client := range []string{rotated, deleted} {
+		file += fmt.Sprintf("\n%[1]s,%[2]s,test-old-%[1]s\n%[1]s,%[2]s,test-new-%[1]s", client, tier)
+		unknown := step{"RL.CHECK stranger COST 0 APIKEY test-old-" + client, having("policy=null")}
+		known := step{"RL.CHECK stranger COST 0 APIKEY test-new-" + client, having("policy=%s", tier)}
+		d.always = append(d.always, unknown)
+		d.imported = append(d.imported, unknown, known)
+	}
+	d.imports = append(d.imports, step{"rlserver clients import $FILE", file})
+}
+
 func (d *data) storeFair(prefix string) {
 	d.t.Helper()
 	d.policy(prefix+"-fair", "LIMIT 1000 WINDOW "+window+" PER - FAIR client")
@@ -492,31 +568,36 @@ func (d *data) recordAll() {
 	}
 }
 
-// backupScript returns the script for a backup, which has new versions, and nothing for an undo.
+// backupScript returns the script for a backup, which has new versions, no revoked API keys, and nothing for an undo.
 func (d *data) backupScript() *script {
 	s := d.commonScript()
 	s.always, s.before = withAnyVersion(s.always), withAnyVersion(s.before)
 	for _, q := range d.quotas {
 		s.changes = append(s.changes, q.use(1, busy, reset)...)
-		s.after = append(s.after, q.counts(q.more+1, false)...)
+		s.after = append(s.after, q.counts(1, false)...)
 	}
 	return s
 }
 
-// script returns the script for data directories. A charge before the undos must also reach the kept counts.
+// script returns the script for data directories. A quota with a mistake is charged only after the undos, because
+// an undo brings back the count that the release has kept, and later units may stay where they were charged.
 func (d *data) script() *script {
 	s := d.commonScript()
 	s.always = append(s.always, d.history...)
+	s.changes, s.after = append(s.changes, d.imports...), append(s.after, d.imported...)
 	for _, q := range d.quotas {
-		s.changes = append(s.changes, q.use(1, busy, reset)...)
+		s.changes = append(s.changes, q.useOne(false)...)
 	}
 	for _, m := range d.mistakes {
 		s.changes = append(s.changes, step{request: "rlserver undo " + m.id})
 		s.after = append(s.after, m.undone...)
 	}
 	for _, q := range d.quotas {
-		s.changes = slices.Concat(s.changes, q.counts(q.more+1, true), q.use(1, busy, reset))
-		s.after = append(s.after, q.counts(q.more+2, true)...)
+		s.changes = append(s.changes, slices.Repeat(q.useOne(true), q.more+1)...)
+	}
+	for _, q := range d.quotas {
+		s.changes = slices.Concat(s.changes, q.counts(1, true), q.use(1, busy, reset))
+		s.after = append(s.after, q.counts(2, true)...)
 	}
 	return s
 }
@@ -536,7 +617,7 @@ func (d *data) commonScript() *script {
 		s.after = append(s.after, c.charge(0, next))
 	}
 	for _, q := range d.quotas {
-		s.before = append(s.before, q.counts(q.more, false)...)
+		s.before = append(s.before, q.counts(0, false)...)
 	}
 	s.changes = append(s.changes, step{"RL.POLICY.SET upgraded TIER upgraded LIMIT 3 WINDOW 1s", more})
 	s.after = append(s.after, step{"RL.CHECK ada TIER upgraded COST 0", having("limit=3 policy=upgraded")})

@@ -27,8 +27,12 @@ func TestFixtures(t *testing.T) {
 				switch filepath.Base(path) {
 				case "init":
 					openInit(t, unpack(t, path), s)
+				case "nginx-init":
+					openNginxInit(t, unpack(t, path))
 				case "backup":
 					openBackup(t, unpack(t, path), s)
+				case "secrets":
+					openSecrets(t, unpack(t, path), s)
 				default:
 					openDirectories(t, path, s)
 				}
@@ -113,11 +117,11 @@ func openBackup(t *testing.T, folder string, s *script) {
 	c.check(s.always, s.after)
 }
 
-// awaitLevel waits until the upgraded members use at least the feature level of 0.7.0, although nothing has asked for it.
+// awaitLevel waits until the upgraded members use at least the feature level of 0.8.0, although nothing has asked for it.
 func (c *cluster) awaitLevel() {
 	c.t.Helper()
 	c.eventually(func() error {
-		if used := c.number(c.members()[0], clusterStatus, "feature_level_used"); used < 10 {
+		if used := c.number(c.members()[0], clusterStatus, "feature_level_used"); used < 11 {
 			return fmt.Errorf("all members are upgraded, but they use feature level %d", used)
 		}
 		return nil

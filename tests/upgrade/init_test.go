@@ -120,32 +120,39 @@ func hashOf(t *testing.T, folder, file string) string {
 	return fmt.Sprintf("sha256=%x", sha256.Sum256([]byte(readFile(t, folder, file))))
 }
 
-// testEditedInit has a folder in which the user has followed the release's comment on API keys in Authorization.
-func testEditedInit(t *testing.T, from, to release) {
+// writeNginxInit lets a release without --api-key-header write a folder for nginx. Its script has only the time.
+func writeNginxInit(w writer) {
+	w.t.Helper()
+	const folder = initFolder + "-nginx"
+	must(w.t, os.Mkdir(folder, 0o700))
+	defer func() { must(w.t, os.RemoveAll(folder)) }()
+	run(w.t, w.program, "init", "--out", folder, "--proxy", "nginx", "node")
+	w.write(folder, &script{time: time.Now()})
+}
+
+// openNginxInit first edits the folder, as a user who has followed the release's comment on API keys in Authorization.
+func openNginxInit(t *testing.T, folder string) {
 	t.Helper()
-	folder := t.TempDir()
-	expect := func(r release, exit int, want string, args ...string) {
+	expect := func(exit int, want string, args ...string) {
 		t.Helper()
-		got := servertest.RunToEnd(t, harness.Command(t, r.program, append([]string{"init", "--out", folder}, args...)...))
+		got := harness.Run(t, append([]string{"init", "--out", folder}, args...)...)
 		if got.Exit != exit || !strings.Contains(got.Stderr, want) {
 			t.Fatalf("init %q: got %+v, want exit %d and %q", args, got, exit, want)
 		}
 	}
-	expect(from, 0, "", "--proxy", "nginx", "node")
 	file := filepath.Join(folder, "proxy/server.conf")
 	edited := strings.Replace(readFile(t, folder, "proxy/server.conf"), "$http_x_api_key", "$http_authorization", 1)
 	servertest.ReplaceFile(t, file, []byte(edited))
 
-	expect(to, 1, "--api-key-header Authorization")
+	expect(1, "--api-key-header Authorization")
 	must(t, os.Remove(file+".new"))
 	for range 2 {
-		expect(to, 0, "", "--change", "proxy")
+		expect(0, "", "--change", "proxy")
 		stamp := regexp.MustCompile(`echo (\w+) >"\$out/operator/deployed"`).FindStringSubmatch(readFile(t, folder, "operator/deploy"))
 		servertest.ReplaceFile(t, filepath.Join(folder, "operator/deployed"), []byte(stamp[1]))
 	}
-	expect(to, 1, "server.conf, which you have edited, still has an old secret", "--drop-old", "proxy")
+	expect(1, "server.conf, which you have edited, still has an old secret", "--drop-old", "proxy")
 	if readFile(t, folder, "proxy/server.conf") != edited {
 		t.Error("the edit is lost")
 	}
-	expect(from, 1, "use a later release")
 }

@@ -43,12 +43,14 @@ func quotaTable() []quota {
 }
 
 func (row quota) wrongAnchor() bool { return row.mistake == "" && !row.billed }
+func (row quota) hasMistake() bool  { return row.mistake != "" || row.wrongAnchor() }
 
-// quotas is the quotas of quotaTable in a cluster, with their kept counts and previous windows.
+// quotas is some rows of quotaTable in a cluster, with their kept counts and previous windows.
 type quotas struct {
+	rows      []quota
 	prefix    string
 	date, far time.Time // the billing date that passes, and the other one
-	more      int       // how often the test has used one more unit
+	more      int       // how often the test has used one more unit; with a mistake, that waits for the undo
 }
 
 // quotaClient is a client of a quota. Its units are a multiple of those in the table, so that all counts differ.
@@ -58,8 +60,12 @@ type quotaClient struct {
 	kind, factor int
 }
 
+func (c quotaClient) use(units int) step {
+	return step{fmt.Sprintf("RL.CHECK %s TIER %s COST %d", c.name, c.policy, units*c.factor), having("allowed=1")}
+}
+
 func (q *quotas) clients() (all []quotaClient) {
-	for _, row := range quotaTable() {
+	for _, row := range q.rows {
 		policy := q.prefix + "-" + row.name
 		for kind, name := range [kinds]string{"busy", "reset", "idle"} {
 			c := quotaClient{row: row, policy: policy, name: policy + "-" + name, kind: kind, factor: len(all) + 1}
@@ -72,12 +78,16 @@ func (q *quotas) clients() (all []quotaClient) {
 // storeQuotas stores the quotas of quotaTable and the plans of planTable, which wait for the same billing date.
 func (d *data) storeQuotas(prefix string) {
 	d.t.Helper()
+	rows := quotaTable()
+	if !d.keepsCounts {
+		rows = slices.DeleteFunc(rows, quota.hasMistake)
+	}
 	// The clock of a release cannot be set. If a busy machine is not ready by the date, new quotas get a later one.
 	q := new(quotas)
 	var mistakes []mistake
 	for lead := cmp.Or(d.lead, 4*time.Second); !time.Now().Before(q.date); lead *= 2 {
 		date := time.Now().UTC().Add(lead).Truncate(time.Second)
-		q = &quotas{prefix: fmt.Sprint(prefix, "-", lead), date: date, far: farAnchor()}
+		q = &quotas{rows: rows, prefix: fmt.Sprint(prefix, "-", lead), date: date, far: farAnchor()}
 		mistakes = d.beginQuotas(q)
 		d.beginBills(q)
 	}
@@ -126,7 +136,7 @@ func (d *data) beginQuotas(q *quotas) (mistakes []mistake) {
 		d.apply("clients import", "clients.csv", file)
 	}
 
-	for _, row := range quotaTable() {
+	for _, row := range q.rows {
 		if row.wrongAnchor() {
 			set(row, "WINDOW 1y")
 			importAnchors(q.far)
@@ -135,7 +145,7 @@ func (d *data) beginQuotas(q *quotas) (mistakes []mistake) {
 		}
 	}
 	d.tellAll(q.use(100, busy, reset, idle))
-	for _, row := range quotaTable() {
+	for _, row := range q.rows {
 		name := q.prefix + "-" + row.name
 		switch {
 		case row.wrongAnchor():
@@ -152,14 +162,23 @@ func (d *data) beginQuotas(q *quotas) (mistakes []mistake) {
 func (q *quotas) use(units int, some ...int) (steps []step) {
 	for _, c := range q.clients() {
 		if slices.Contains(some, c.kind) {
-			request := fmt.Sprintf("RL.CHECK %s TIER %s COST %d", c.name, c.policy, units*c.factor)
-			steps = append(steps, step{request, having("allowed=1")})
+			steps = append(steps, c.use(units))
 		}
 	}
 	return steps
 }
 
-// counts returns every client's counts and billing date, after it has used some more units.
+// useOne returns the steps that charge one more unit, either in the quotas with a mistake or in the others.
+func (q *quotas) useOne(withMistake bool) (steps []step) {
+	for _, c := range q.clients() {
+		if c.kind != idle && c.row.hasMistake() == withMistake {
+			steps = append(steps, c.use(1))
+		}
+	}
+	return steps
+}
+
+// counts returns every client's counts and billing date, after a script has used some more units.
 func (q *quotas) counts(more int, undone bool) (steps []step) {
 	for _, c := range q.clients() {
 		counts, dateHasPassed := c.row.mistaken, c.row.billed || c.row.wrongAnchor()
@@ -172,6 +191,9 @@ func (q *quotas) counts(more int, undone bool) (steps []step) {
 		want, start := counts[c.kind], q.far
 		if c.kind != idle {
 			want.used += more
+			if undone || !c.row.hasMistake() {
+				want.used += q.more
+			}
 		}
 		if dateHasPassed {
 			start = q.date

@@ -27,7 +27,6 @@ func TestLastRelease(t *testing.T) {
 		"upgrade":         func(t *testing.T) { testRolling(t, last, current) },
 		"awaited-counts":  func(t *testing.T) { testAwaitedCounts(t, last, current) },
 		"secrets":         func(t *testing.T) { testSecrets(t, last, current) },
-		"edited-init":     func(t *testing.T) { testEditedInit(t, last, current) },
 		"rollback":        func(t *testing.T) { testRolling(t, current, last) },
 		"rollback-killed": func(t *testing.T) { testKilled(t, current, last) },
 		"rollback-backup": func(t *testing.T) { testBackup(t, current, last) },
@@ -73,7 +72,7 @@ func testRolling(t *testing.T, from, to release) {
 		load.chargeAll()
 		c.change(operations(fmt.Sprint("at-", c.status(n, "applied"))))
 		for _, q := range d.quotas {
-			c.change(q.use(1, busy, reset))
+			c.change(q.useOne(false))
 			q.more++
 		}
 		s := d.script()

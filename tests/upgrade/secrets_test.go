@@ -2,15 +2,16 @@ package upgrade_test
 
 import (
 	"fmt"
-	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-// testSecrets upgrades a cluster that has secrets in the names of its buckets. Their counts go on through every
-// node at every step, and in the end no file has a secret.
+// testSecrets upgrades a cluster that has labels in the names of its buckets. Their counts go on through every
+// node at every step, and no file has a secret.
 func testSecrets(t *testing.T, from, to release) {
 	t.Helper()
 	c := newProcesses(t, from, 3)
@@ -26,8 +27,7 @@ func testSecrets(t *testing.T, from, to release) {
 	idle.Secret = "canary-idle"
 	idle.Send(t, first.web, first.Server)
 
-	// In release 0.7.0 the client does not stand in for the user, so its nodes count nothing in that way.
-	ways := slices.DeleteFunc(harness.SecretWays(), func(way harness.SecretWay) bool { return way.Name == "stand-in" })
+	ways := harness.SecretWays()
 	used := 0
 	useAll := func(n *node) {
 		used++
@@ -48,9 +48,17 @@ func testSecrets(t *testing.T, from, to release) {
 			t.Errorf("%s: %d passed after %d", way.Name, passed, used)
 		}
 	}
+	c.awaitNoSecrets()
+	c.await(step{"RL.USAGE app TIER token ATTR token canary-idle", having("used=7")})
+	c.await(step{"RL.USAGE canary-a TIER header", having("used=10")})
+}
+
+// awaitNoSecrets waits until no file of any node has a secret.
+func (c *cluster) awaitNoSecrets() {
+	c.t.Helper()
 	for _, n := range c.nodes {
 		c.eventually(func() error {
-			files := harness.ReadAll(t, n.Dir)
+			files := harness.ReadAll(c.t, n.Dir)
 			if i := strings.Index(files, "canary"); i >= 0 {
 				file := files[strings.LastIndex(files[:i], n.Dir):]
 				return fmt.Errorf("%.*q has %q", len(n.Dir)+len("/buckets/buckets-000001.snapshot"), file, files[i-30:i+len("canary-a")])
@@ -58,6 +66,32 @@ func testSecrets(t *testing.T, from, to release) {
 			return nil
 		})
 	}
-	c.await(step{"RL.USAGE app TIER token ATTR token canary-idle", having("used=7")})
-	c.await(step{"RL.USAGE canary-a TIER header", having("used=10")})
+}
+
+// writeSecrets lets a release without labels store secrets in the names of its buckets.
+func writeSecrets(w writer) {
+	w.t.Helper()
+	c := w.newCluster(1)
+	c.start(c.nodes...)
+	d := &data{cluster: c}
+	d.storeSecrets("plain")
+	s := d.commonScript()
+	c.confirm(s)
+	s.nodes = c.describeNodes()
+	c.stop(syscall.SIGTERM, c.nodes...)
+	s.time = time.Now()
+	w.write(c.copyDirectories(), s)
+}
+
+// openSecrets checks that the secrets leave the files even before a request names them, and that their counts go on.
+func openSecrets(t *testing.T, folder string, s *script) {
+	t.Helper()
+	if !strings.Contains(harness.ReadAll(t, folder), "canary") {
+		t.Fatal("the fixture has no secret")
+	}
+	c := startSimulated(t, folder, s)
+	c.awaitNoSecrets()
+	c.finish(s)
+	c.restartAll()
+	c.check(s.after)
 }

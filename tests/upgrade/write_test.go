@@ -19,6 +19,9 @@ var releaseToWrite = flag.String("release", "", "the `version` whose fixtures Te
 type release struct {
 	program string
 	level   int // its feature level
+	// keepsCounts says that it accepts the mistakes of quotaTable, and keeps counts for their undo. A later release
+	// refuses them, or lets a billing date wait, which forbids a rollback.
+	keepsCounts bool
 }
 
 // buildRelease builds a version that scripts/last-release knows, with flags of go build.
@@ -32,6 +35,7 @@ func buildRelease(t *testing.T, version string, flags ...string) release {
 	c := newProcesses(t, r, 1)
 	c.start(c.nodes...)
 	r.level = c.number(c.nodes[0], clusterStatus, "feature_level")
+	r.keepsCounts = r.level < 12
 	c.stop(syscall.SIGKILL, c.nodes...)
 	return r
 }
@@ -59,9 +63,11 @@ func TestWriteFixtures(t *testing.T) {
 		{"killed-cluster", true, func(w writer) { writeDirectories(w, 3, syscall.SIGKILL) }},
 		{"killed-node", r.level >= 10, func(w writer) { writeDirectories(w, 1, syscall.SIGKILL) }},
 		{"conditions", r.level == 5, writeConditions},
+		{"secrets", r.level == 10, writeSecrets},
 		{"backup", r.level >= 6, writeBackup},
 		{"awaited-counts", r.level == 7 || r.level >= 10, writeAwaited},
 		{"init", r.level >= 9, writeInit},
+		{"nginx-init", r.level == 10, writeNginxInit},
 	} {
 		path := filepath.Join("testdata", *releaseToWrite, f.name)
 		if _, err := os.Stat(path + packedEnding); err == nil || !f.applies {

@@ -250,3 +250,10 @@ func TestInitRefuses(t *testing.T) {
 		}
 	}
 }
+
+func TestInitRefusesTheFolderOfALaterRelease(t *testing.T) {
+	dir := t.TempDir()
+	mustInit(t, dir, "--proxy none node")
+	servertest.ReplaceFile(t, filepath.Join(dir, "operator/init.json"), []byte(`{"version": 1000}`))
+	runInit(t, dir, "").has(t, 1, "use a later release")
+}

@@ -21,7 +21,7 @@ func parseOnly(args []string) (*call, error) {
 }
 
 func TestCommandLinesOfTheLastRelease(t *testing.T) {
-	text, err := os.ReadFile("testdata/command-lines-0.7.0.txt")
+	text, err := os.ReadFile("testdata/command-lines-0.8.0.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
