@@ -101,17 +101,17 @@ func decisionMetrics(t *metricTable, r *reading) {
 	m.addCounts(r.FallbackUnits)
 
 	m = t.family("rlserver_give_back_units_total",
-		"Units that this node tried to refund for denied requests. A refund is due if one policy has charged a "+
-			"request, and another policy then denies it.",
+		"Units that this node tried to give back for denied requests. That is due if a bucket's owner has charged a "+
+			"request, and another policy or the fallback then denies it.",
 		label{"outcome", "one of:" +
-			"\n`returned`: the refund succeeded." +
-			"\n`expired`: the node skipped the refund, because the bucket was about to refill." +
-			"\n`lost`: the refund failed." +
+			"\n`returned`: the owner has undone the charge." +
+			"\n`expired`: the units stay charged, but the bucket is about to refill." +
+			"\n`lost`: the units stay charged, because the owner does not know the charge or could not be reached." +
 			"\n`unknown`: the bucket's owner did not reply."})
 	m.addCounts(r.GiveBackUnits)
 
 	t.single("rlserver_lost_give_backs_total", r.LostGiveBacks,
-		"Refunds for denied requests that the bucket's owner did not confirm. These requests may still "+
+		"Give-backs for denied requests that the bucket's owner did not confirm. These requests may still "+
 			"be in the client's count.")
 
 	// Units that are neither used nor returned are in stock, or stay charged.

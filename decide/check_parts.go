@@ -119,7 +119,7 @@ func (m *remoteCheck) prepareFirstRound() []*ownerPart {
 	m.charging = false
 	m.unanswered.Store(int32(len(parts)))
 	if m.parts.used == 1 || m.req.End {
-		parts[0].nameReservation()
+		parts[0].nameCharge()
 		return parts
 	}
 	m.id = m.e.newTakeID()

@@ -36,7 +36,7 @@ func (p *Pipeline) checkRemote(k *check, arrived, now int64) (*Result, Pending) 
 	}
 	if k.inOneSlot() {
 		m.parts.used = 0
-		m.nameReservation()
+		m.nameCharge()
 		m.encode()
 		p.queue.add(&m.ownerRequest)
 	} else {

@@ -13,37 +13,38 @@ const (
 	// A give-back that was not executed is repeated for about ten seconds.
 	giveBackRetries = 40
 	giveBackPause   = 250 * millisecond
-
-	// refundMargin is how long a refund may take to reach its owner.
-	refundMargin = second
 )
 
 // giveBack is the return of one bucket's charge. It undoes the charge by its TakeID, which is exact and needs no reply
-// to the charge. If there is none, or the owner no longer knows it, it refunds what that reply shows as charged.
+// to the charge. Until it arrives, the units count, and can cause the denial of other requests.
 //
-// Only a check with a request ID or with several owners has a TakeID. The owner knows it for two seconds, unless the
-// slot moves. Until the give-back arrives, the units count, and can cause the denial of other requests.
-//
-// The units stay charged if they would need a refund, and one of these holds:
-//
-//   - The request has an ID, because another call with that ID may have been allowed.
-//   - The bucket is a leaky bucket, or it is strict and has no fixed window.
-//   - The bucket belongs to a quota whose fixed window ends within refundMargin.
+// The units stay charged if the request has no TakeID, or if the owner has forgotten it: after two seconds, or because
+// the slot has moved. A refund cannot replace the undo. By then the count may lack the charge, as after a reset or a
+// takeover, and so would lose the units of other requests.
 type giveBack struct {
 	charge  *ownerRequest // a clone
 	index   int           // of the bucket
 	units   int64
 	retries int
 	end     func() // see beginCorrection
+
+	ended func(GiveBackFate) // if set, it counts the units in place of finish
 }
 
 // newTakeID returns an ID under which an owner records a charge.
 func (e *Engine) newTakeID() state.TakeID { return state.TakeID{By: e.node.ID, N: e.lastCharge.Add(1)} }
 
-// nameReservation gives a TakeID to the only request of a check with a request ID. A refund cannot replace that,
-// because only the owner knows whether this is the ID's first and only call.
-func (r *ownerRequest) nameReservation() {
-	if r.req.ID != 0 && r.charges && !r.req.End && !r.keyed {
+// nameCharge gives a TakeID to the only request of a check that has a request ID or a quota, in case the fallback
+// denies it. Recording a charge costs the owner time and memory, which a limit that soon refills is not worth.
+func (r *ownerRequest) nameCharge() {
+	if !r.charges || r.req.End || r.keyed {
+		return
+	}
+	named := r.req.ID != 0
+	for i := range r.buckets {
+		named = named || r.buckets[i].Spec.IsQuota()
+	}
+	if named {
 		r.id = r.e.newTakeID()
 	}
 }
@@ -67,11 +68,31 @@ func (r *ownerRequest) giveBack() {
 	r.givenBack = true
 }
 
-// refundExcess returns some of the units that the owner's reply shows as charged to bucket i.
-func (r *ownerRequest) refundExcess(i int, units int64) {
-	if g := r.newGiveBack(i, units); g != nil {
-		g.refund()
+// lowerCharge lowers what the owner's reply shows as charged to bucket i to the units that the fallback has allowed
+// at now. It undoes the whole charge, and the allowed units then become unpaid.
+func (r *ownerRequest) lowerCharge(i int, allowed, now int64) {
+	counters, excess := &r.e.counters, r.chargedUnits(i)-allowed
+	ended := func(fate GiveBackFate) {
+		counters.countGiveBack(fate, excess)
+		switch fate {
+		case GiveBackReturned:
+			r.e.noteUnpaid(&r.check, i, allowed, now)
+		case GiveBackUnknown:
+			counters.fallbackUnits[UnitsUnknown].Add(uint64(allowed))
+		default:
+			counters.fallbackUnits[UnitsCharged].Add(uint64(allowed))
+		}
 	}
+	var end func()
+	if r.req.ID == 0 { // or else the ID's next call sets the cost
+		end = r.beginCorrection()
+	}
+	if end == nil {
+		ended(GiveBackLost)
+		return
+	}
+	r = r.clone()
+	(&giveBack{charge: r, index: i, end: end, ended: ended}).undo()
 }
 
 // newGiveBack counts the units as lost and returns nil if there is no memory.
@@ -85,13 +106,17 @@ func (r *ownerRequest) newGiveBack(i int, units int64) *giveBack {
 }
 
 func (g *giveBack) finish(fate GiveBackFate) {
-	g.charge.e.counters.countGiveBack(fate, g.units)
+	if g.ended != nil {
+		g.ended(fate)
+	} else {
+		g.charge.e.counters.countGiveBack(fate, g.units)
+	}
 	g.end()
 }
 
 func (g *giveBack) undo() {
 	if !g.charge.hasTakeID() {
-		g.ifCharged(g.refund)
+		g.ifCharged(g.leave)
 		return
 	}
 	undo := &owner.GiveBack{Bucket: owner.InSlot(g.charge.buckets[g.index].Slot), Message: *g.charge.message()}
@@ -100,11 +125,11 @@ func (g *giveBack) undo() {
 	g.send(undo, func() {
 		switch {
 		case undo.Err != nil:
-			g.ifCharged(func() { g.retry(undo.Err, g.undo) })
+			g.ifCharged(func() { g.retry(undo.Err) })
 		case undo.Lost == 0:
 			g.finish(GiveBackReturned)
 		default:
-			g.ifCharged(g.refund)
+			g.ifCharged(g.leave)
 		}
 	})
 }
@@ -121,49 +146,22 @@ func (g *giveBack) ifCharged(next func()) {
 	})
 }
 
-func (g *giveBack) refund() {
-	charge, bucket := g.charge, &g.charge.buckets[g.index]
-	ending := charge.e.cfg.Clock()+refundMargin >= g.refundableUntil()
+// leave ends a give-back that cannot undo its charge.
+func (g *giveBack) leave() {
+	charge := g.charge
+	fullAt := charge.sent + min(charge.decisions[g.index].ResetMS, 2*limit.MaxWindow/millisecond)*millisecond
 	switch {
 	case charge.outcome == outcomeUnknown:
 		g.finish(GiveBackUnknown)
-	case ending && !policy.KeepsPrevious(bucket.Spec):
+	case charge.e.cfg.Clock()+second >= fullAt && !policy.KeepsPrevious(charge.buckets[g.index].Spec):
 		g.finish(GiveBackExpired)
-	case ending || charge.req.ID != 0 || !mayRefund(bucket):
-		g.finish(GiveBackLost)
 	default:
-		refund := &owner.Refund{Bucket: owner.Bucket{Name: bucket.Key, Ref: *bucket}, Units: g.units}
-		if !charge.keyed {
-			refund.Name, refund.Rule = nil, noPolicy
-		}
-		g.send(refund, func() {
-			if refund.Err != nil {
-				g.retry(refund.Err, g.refund)
-			} else {
-				g.finish(GiveBackReturned)
-			}
-		})
+		g.finish(GiveBackLost)
 	}
 }
 
-// mayRefund reports whether a refund can stand in for undoing a charge. Except in a fixed window, it can free a
-// unit slightly too early, which a strict bucket must never do.
-func mayRefund(bucket *policy.Ask) bool {
-	return bucket.Spec.Algorithm == limit.FixedWindow || bucket.Spec.Algorithm.Refunds() && !bucket.Strict
-}
-
-// refundableUntil returns the earliest time at which the charge has refilled, or its window has ended. From then on,
-// a refund would return the units of other requests.
-func (g *giveBack) refundableUntil() int64 {
-	left := min(g.charge.decisions[g.index].ResetMS, 2*limit.MaxWindow/millisecond) * millisecond
-	if spec := &g.charge.buckets[g.index].Spec; spec.Algorithm == limit.SlidingWindow {
-		left -= spec.Window // the bucket is full when the next window ends
-	}
-	return g.charge.sent + left
-}
-
-// retry repeats a step that has failed with err, but only if it certainly had no effect.
-func (g *giveBack) retry(err error, step func()) {
+// retry repeats an undo that has failed with err, but only if it certainly had no effect.
+func (g *giveBack) retry(err error) {
 	switch {
 	case !errors.Is(err, ErrNotExecuted) && !errors.Is(err, ErrStarting):
 		g.finish(GiveBackUnknown)
@@ -171,7 +169,7 @@ func (g *giveBack) retry(err error, step func()) {
 		g.finish(GiveBackLost)
 	default:
 		g.retries++
-		g.charge.e.cfg.After(giveBackPause, step)
+		g.charge.e.cfg.After(giveBackPause, g.undo)
 	}
 }
 

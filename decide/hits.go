@@ -175,6 +175,9 @@ func (c *blockingCall) startHit(index int, h *Hit, op byte, req limit.Request, n
 	s.queue = &p.queue
 	s.answered.Store(false)
 	s.ownKey(&s.buckets[0]) // the request can outlast the call
+	if op != owner.OpSubtract {
+		s.nameCharge()
+	}
 	s.encode()
 	p.queue.beginTask()
 	p.queue.add(&s.ownerRequest)

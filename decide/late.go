@@ -12,7 +12,7 @@ import (
 // A slow owner may still execute a request after the fallback has answered, or after Envoy's timeout has ended the wait.
 // So the node listens for the owner's reply for five more seconds. If the fallback has allowed the request and the owner
 // has not charged it, the units become unpaid. If the fallback has not allowed it and the owner has charged it, they are
-// given back. A penalty that the late owner has started stays.
+// given back; see giveBack. A penalty that the late owner has started stays.
 //
 // A node that stops waits for its corrections until --drain-timeout. A crash loses them, and no metric counts that.
 
@@ -105,12 +105,12 @@ func (r *ownerRequest) correct(granted, now int64) {
 				continue
 			}
 			charged := final.chargedUnits(i)
-			counts[UnitsCharged].Add(uint64(min(allowed, charged)))
 			if charged > allowed {
-				final.refundExcess(i, charged-allowed)
-			} else {
-				final.e.noteUnpaid(&final.check, i, allowed-charged, now)
+				final.lowerCharge(i, allowed, now)
+				continue
 			}
+			counts[UnitsCharged].Add(uint64(charged))
+			final.e.noteUnpaid(&final.check, i, allowed-charged, now)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/internal/base/late"
+	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/memcluster"
 )
@@ -22,6 +23,14 @@ func answerLate(c *memcluster.Cluster, m *memcluster.Message) {
 	data, err := m.Execute(c.Now())
 	c.After(int64(lateBy), func() { reply.Deliver(data, err) })
 	m.Answer(nil, reply)
+}
+
+// failAfterLateAnswer answers the next message late, and lets all further ones fail.
+func failAfterLateAnswer(c *memcluster.Cluster, failure error) {
+	c.Link = func(first *memcluster.Message) {
+		c.Link = func(m *memcluster.Message) { m.Answer(nil, failure) }
+		answerLate(c, first)
+	}
 }
 
 // sendLate sends a request through node 0, and lets all replies be late until it is settled.
@@ -62,19 +71,22 @@ func TestLateChargeOfDeniedRequest(t *testing.T) {
 		{"1d ALGO fixed-window ONLOSS empty FORCE", "COST 2", "COST 3", 8, "returned 3"},
 		{"1d", "COST 2", "COST 9", 8, ""},
 		{"1d", "COST 2", "COST 3 PEEK", 8, ""},
-		{"1d", "COST 2", "COST 9 ATMOST", 8, "returned 8"},
+		{"1d", "COST 2", "COST 9 ATMOST", 8, "returned 9"}, // the undo does not wait for the reply
 		{"1d ONERROR local", "COST 2", "COST 9 ATMOST", 3, "returned 3"},
 		{"1d", "COST 2", "COST 3 ID a", 8, "returned 3"},
 		{"1d", "COST 2 ID a", "COST 3 ID a END", 7, ""},
 		{"1m ALGO concurrency", "COST 2 ID a", "COST 3 ID b", 8, "returned 3"},
 		{"1m ALGO concurrency", "COST 2 ID a", "COST 2 ID a", 8, "lost 2"}, // a renewal keeps its lease
-		{"1d ALGO leaky-bucket", "COST 2", "COST 3", 5, "lost 3"},
-		{"1d ONLOSS empty FORCE", "COST 2", "COST 3", 5, "lost 3"},
+		{"1d ALGO leaky-bucket", "COST 2", "COST 3", 8, "returned 3"},
+		{"1d ONLOSS empty FORCE", "COST 2", "COST 3", 8, "returned 3"},
+		{"1h", "COST 2", "COST 3", 5, "lost 3"},
+		{"1h ONERROR local", "COST 2", "COST 9 ATMOST", 0, "lost 3"},
 		{"1s ALGO fixed-window", "COST 2", "COST 3", 10, "expired 3"},
 	} {
 		c, client := memcluster.NewPair(t, policy.OnErrorClosed), memcluster.KeyOn(1, "c")
 		c.Nodes[1].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW "+row.policy, "RL.CHECK "+client+" "+row.earlier)
 		sendLate(c, "RL.CHECK "+client+" "+row.request)
+		c.Nodes[0].ChargeFallbacks(t.Context())
 		remaining := numberAfter(c.Nodes[1], "RL.INSPECT "+client+" POLICY p", "remaining", 10)
 		if got := givenBack(c.Nodes[0]); remaining != row.remaining || got != row.outcome {
 			t.Errorf("%+v: %d remain, %q", row, remaining, got)
@@ -82,8 +94,8 @@ func TestLateChargeOfDeniedRequest(t *testing.T) {
 	}
 }
 
-// A refund is repeated only if it was not executed, and never reaches the next window.
-func TestRefundMeetsAFailure(t *testing.T) {
+// A give-back is repeated only if it was not executed, and never reaches the next window.
+func TestGiveBackMeetsAFailure(t *testing.T) {
 	const day = 24 * time.Hour
 	for _, row := range []struct {
 		start, lasts time.Duration
@@ -97,14 +109,14 @@ func TestRefundMeetsAFailure(t *testing.T) {
 	} {
 		c := memcluster.NewPair(t, policy.OnErrorClosed)
 		c.Advance(int64(row.start))
-		c.Link = func(m *memcluster.Message) { answerLate(c, m) }
-		c.Nodes[0].Send("RL.ALLOW " + memcluster.KeyOn(1, "k") + " 10 1d ALGO fixed-window COST 3")
+		c.Nodes[1].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1d ALGO fixed-window")
+		failAfterLateAnswer(c, row.failure)
+		c.Nodes[0].Send("RL.CHECK " + memcluster.KeyOn(1, "c") + " COST 3")
 		if c.Nodes[0].ChargeFallbacks(t.Context()) {
 			t.Error("a stopping node would not wait")
 		}
-		c.Down[1] = row.failure
 		pass(c, row.lasts)
-		c.Down[1] = nil
+		c.Link = nil
 		pass(c, time.Second)
 		if got := givenBack(c.Nodes[0]); got != row.outcome || !c.Nodes[0].ChargeFallbacks(t.Context()) {
 			t.Errorf("%+v: %q", row, got)
@@ -112,16 +124,26 @@ func TestRefundMeetsAFailure(t *testing.T) {
 	}
 }
 
-// This is the case "stray refund" of cluster/DESIGN.md, which random faults seldom meet.
-func TestRefundAfterAResetTakesOtherUnits(t *testing.T) {
-	c, client := memcluster.NewPair(t, policy.OnErrorClosed), memcluster.KeyOn(1, "c")
-	c.Nodes[1].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1d ALGO fixed-window")
-	c.Link = func(m *memcluster.Message) { answerLate(c, m) }
-	c.Nodes[0].Send("RL.CHECK " + client + " COST 3")
-	c.Nodes[1].MustSend("RL.RESET "+client+" POLICY p", "RL.CHECK "+client+" COST 5")
-	pass(c, time.Second)
-	if remaining := numberAfter(c.Nodes[1], "RL.INSPECT "+client+" POLICY p", "remaining", 10); remaining != 8 {
-		t.Errorf("%d units remain, want 8; with 5, delete the case from the manual and from the ledger", remaining)
+// The give-back of 3 units arrives after they have left the count, and after another request has used 5.
+func TestGiveBackTakesNoOtherUnits(t *testing.T) {
+	client := memcluster.KeyOn(1, "c")
+	check, allow := "RL.CHECK "+client, "RL.ALLOW "+client+" 10 1d ALGO fixed-window"
+	for _, row := range []struct{ request, lowers string }{
+		{check, "RL.RESET " + client + " POLICY p"},
+		{check, "RL.REFUND " + client + " 3 POLICY p"},
+		{allow, "RL.RESET " + client},
+		{allow, "RL.REFUND " + client + " 3"},
+	} {
+		c := memcluster.NewPair(t, policy.OnErrorClosed)
+		c.Nodes[1].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1d ALGO fixed-window")
+		failAfterLateAnswer(c, decide.ErrNotExecuted)
+		c.Nodes[0].Send(row.request + " COST 3")
+		c.Nodes[1].MustSend(row.lowers, row.request+" COST 5")
+		c.Link = nil
+		pass(c, time.Second)
+		if reply := c.Nodes[1].Send(row.request + " COST 0"); !strings.HasPrefix(reply, "[1 10 5 ") {
+			t.Errorf("%+v: %s", row, reply)
+		}
 	}
 }
 
@@ -163,6 +185,7 @@ func TestDeadlineBeforeTheReply(t *testing.T) {
 	hit := func(charge chargeMethod) call {
 		return func(ctx context.Context, n *testNode, units int64) (int64, error) {
 			hits := []decide.Hit{hitOn(1, "a", 5, units), hitOn(0, "b", 5, units)}
+			hits[0].Spec.Window = limit.QuotaTTL
 			err := charge(n.Engine, ctx, hits, policy.OnErrorDefault)
 			clear(hits[0].Key) // the caller reuses it
 			return hits[0].Remaining, err
@@ -180,7 +203,8 @@ func TestDeadlineBeforeTheReply(t *testing.T) {
 	} {
 		for mode, want := range map[policy.OnError]int64{policy.OnErrorClosed: 5, policy.OnErrorOpen: 3} {
 			synctest.Test(t, func(t *testing.T) {
-				n := newTestCluster(t, mode)
+				n := newTestNode(t, mode, policy.Policy{Name: "client", Limit: 5, Window: limit.QuotaTTL},
+					policy.Policy{Name: "tier", Limit: 100, Window: int64(time.Hour), Scope: "tier", Per: []string{"tier"}})
 				n.delay = 50 * time.Millisecond
 				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 				defer cancel()

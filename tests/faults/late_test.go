@@ -135,11 +135,20 @@ func billDespite(t *testing.T, fault, mode string, drains bool) {
 	traffic.Wait()
 	<-time.After(reconnectsWithin) // for the unpaid units
 
+	var excess, lost int64
 	for _, c := range customers {
-		reply := leader.Do(t, c.peek)
-		if billed := lateQuota - harness.NumberAfter(reply, fmt.Sprintf(":%d :", lateQuota)); billed != c.allowed.Load() {
+		billed := lateQuota - harness.NumberAfter(leader.Do(t, c.peek), fmt.Sprintf(":%d :", lateQuota))
+		excess += billed - c.allowed.Load()
+		mayStayCharged := drains || strings.HasPrefix(c.request, "RL.ALLOW") // the owner does not know the charge
+		if billed < c.allowed.Load() || billed > c.allowed.Load() && !mayStayCharged {
 			t.Errorf("%s with %s slow: %d allowed, %d billed", c.request, slow.Name, c.allowed.Load(), billed)
 		}
+	}
+	for _, n := range all {
+		lost += harness.NumberAfter(adminGet(t, n, "/metrics"), `rlserver_give_back_units_total{outcome="lost"} `)
+	}
+	if excess > lost {
+		t.Errorf("%d denied units are billed, but only %d are reported as lost", excess, lost)
 	}
 	if harness.NumberAfter(adminGet(t, gateway, "/metrics"), `rlserver_give_back_units_total{outcome="returned"} `) == 0 {
 		t.Error("the gateway has counted no returned units")
