@@ -135,7 +135,6 @@ func (s *Server) listClients(r *http.Request, v *clientsView, report *activity.R
 		v.Err = err.Error()
 	}
 	v.Matching, v.Total = page.Matching, page.Total
-	v.Warning = s.ops.MissingNote()
 	if page.Next != "" {
 		query := r.URL.Query()
 		query.Set("from", page.Next)

@@ -3,11 +3,16 @@ package decide
 import "github.com/rlserver/rlserver/state"
 
 // Flush resets all keys of Allow, and returns their number and all slots. It fails unless this node serves every slot,
-// before and afterwards.
+// before and afterwards, and may reset quotas in them.
 func (e *Engine) Flush() (n int64, slots []uint16, _ error) {
 	if len(e.servedSlots()) < state.Slots {
 		return 0, nil, Errorf(ErrInvalid, "this node does not serve all slots, so it cannot reset all keys; "+
 			"nothing was changed; list the keys of each node with SCAN, and reset them with DEL")
+	}
+	for slot := range uint16(state.Slots) {
+		if err := e.node.CheckQuotaReset(slot); err != nil {
+			return 0, nil, operationError(err, true)
+		}
 	}
 	n = e.cfg.Store.Flush()
 	e.DeleteAllDenials()

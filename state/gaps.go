@@ -63,6 +63,17 @@ func (gs *Gaps) Set(slot uint16, versions []uint64, now int64) {
 	g.Versions = versions
 }
 
+// Count returns the number of the slot's gaps.
+func (gs *Gaps) Count(slot uint16) int {
+	sl := &gs.store.slots[slot%Slots]
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if g := gs.of(sl); g != nil {
+		return len(g.Versions)
+	}
+	return 0
+}
+
 func (gs *Gaps) drop(sl *slot) (had bool) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()

@@ -50,6 +50,17 @@ func unknownOperation(code byte) error {
 		"upgrade all nodes, and remove with RL.NODE.REMOVE any member that will not return", code)}
 }
 
+// awaiting refuses a command, which what names, because of the state of a slot.
+func awaiting(slot uint16, state, what string) error {
+	return &Refusal{TryAgain, fmt.Errorf("slot %d %s; nothing was changed; "+
+		"repeat the %s when the failed nodes are back, which rlserver status names", slot, state, what)}
+}
+
+// NoCopy refuses a command, which what names, in a slot that is served without its earlier counts.
+func NoCopy(slot uint16, what string) error {
+	return awaiting(slot, "has no copy of its earlier counts", what)
+}
+
 // CodeOf returns the code of an error, whether it has arisen on this node or on another.
 func CodeOf(err error) Code {
 	if refusal, ok := errors.AsType[*Refusal](err); ok {

@@ -3,7 +3,6 @@ package owner
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 
@@ -21,7 +20,7 @@ func operationOf(code byte) Operation {
 	return cmp.Or(
 		withCode[Refund](code), withCode[Reset](code), withCode[Pause](code), withCode[Inspect](code),
 		withCode[Bill](code), withCode[Scan](code), withCode[ScanPrevious](code),
-		withCode[NoteDenied](code), withCode[GiveBack](code), withCode[Charge](code),
+		withCode[NoteDenied](code), withCode[GiveBack](code), withCode[Charge](code), withCode[HasCopy](code),
 	)
 }
 
@@ -51,8 +50,7 @@ func (o *Refund) reply(c *codec) {
 func (o *Refund) run(s *Store, now int64) (err error) {
 	switch {
 	case s.LacksCopy(o.Ref.Slot): // the returning count would undo the refund
-		return &Refusal{TryAgain, fmt.Errorf("slot %d has no copy of its earlier counts; nothing was changed; "+
-			"repeat the refund when the failed nodes are back, which rlserver status names", o.Ref.Slot)}
+		return NoCopy(o.Ref.Slot, "refund")
 	case o.Rule == nil && o.Ref.Spec.Limit > 0:
 		o.Returned, o.Remaining, o.Found, err = s.Buckets.RefundLimit(o.Ref.Key, o.Ref.Spec, o.Units, now)
 	case o.Rule == nil:
@@ -87,12 +85,12 @@ func (o *Refund) refundPolicy(s *Store, now int64) (err error) {
 	return err
 }
 
-// Reset fills a bucket and ends its penalty.
+// Reset fills a bucket and ends its penalty. See Node.CheckQuotaReset for when it is refused.
 type Reset struct {
 	Bucket
 	Outcome
 
-	Changed bool // it had used units or a penalty, or an undo or a failed node would have brought units back to it
+	Changed bool // it had used units or a penalty, or a failed node would have brought units back to it
 }
 
 func (*Reset) kind() kind {
@@ -103,6 +101,9 @@ func (o *Reset) request(c *codec) { c.bucket(&o.Bucket) }
 func (o *Reset) reply(c *codec)   { c.flag(&o.Changed) }
 
 func (o *Reset) run(s *Store, now int64) error {
+	if err := s.CheckQuotaReset(o.Ref.Slot); err != nil && o.mayBeQuota(s, now) {
+		return err
+	}
 	s.Forget(&o.Ref, Fills)
 	if o.Rule == nil {
 		o.Changed = s.Buckets.Reset(o.Ref.Key, now)
@@ -110,6 +111,36 @@ func (o *Reset) run(s *Store, now int64) error {
 		o.Changed = s.Buckets.ResetPolicy(o.Ref, now)
 	}
 	o.Changed = o.Changed || s.LacksCopy(o.Ref.Slot)
+	return nil
+}
+
+// mayBeQuota reports whether the bucket is a quota, or is not stored here, so that only a failed node may know its limit.
+func (o *Reset) mayBeQuota(s *Store, now int64) bool {
+	if o.Rule != nil && o.Ref.Spec.Limit > 0 {
+		return o.Ref.Spec.IsQuota()
+	}
+	if o.Rule != nil {
+		info, found := s.Buckets.InspectPolicy(o.Ref.Slot, o.Ref.Key, now)
+		return !found || info.Spec.IsQuota()
+	}
+	all := s.Buckets.InspectAll(o.Ref.Key, now)
+	return len(all) == 0 || slices.ContainsFunc(all, func(info state.Info) bool { return info.Spec.IsQuota() })
+}
+
+// HasCopy is refused while its slot is served without its earlier counts.
+type HasCopy struct {
+	Bucket
+	Outcome
+}
+
+func (*HasCopy) kind() kind         { return kind{code: 16} }
+func (o *HasCopy) request(c *codec) { number(c, &o.Ref.Slot, MaxSlot) }
+func (*HasCopy) reply(*codec)       {}
+
+func (o *HasCopy) run(s *Store, _ int64) error {
+	if s.LacksCopy(o.Ref.Slot) {
+		return NoCopy(o.Ref.Slot, "command")
+	}
 	return nil
 }
 

@@ -36,6 +36,7 @@ func examples() []example {
 		{&Charge{Section: snapshot.Slot{Slot: 7}}, "08524c534e41500101030000007fe12295020607000000000050cf71ed", ""},
 		{&ScanPrevious{scan}, "090700000170", "08000007016b0000058094ebdc0305"},
 		{&Bill{Bucket: key, Bill: account.Bill{Ended: ended}}, "0b07016b", "000000000000000000010203000000000000000000"},
+		{&HasCopy{Bucket: InSlot(7)}, "1007", ""},
 		{&Refund{Bucket: key, Units: 2, Found: true, Returned: 1, Remaining: 5}, "0c07016b000002", "01020a"},
 		{&Reset{Bucket: tagged, Changed: true}, "0d07000100030423372d30", "01"},
 		{&Pause{Bucket: Bucket{Ref: withSpec}, Length: 1e6, Decision: limit.Decision{Limit: 5, WaitMS: 1, ResetMS: 2}}, "0e07016b00010000058094ebdc0305c0843d", "000a000204"},

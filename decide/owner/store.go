@@ -54,6 +54,19 @@ type Node struct {
 	Forget    func(*policy.Ask, Effect) // deletes what this node's fallback knows of a bucket
 }
 
+// CheckQuotaReset refuses the reset of a quota in a slot without a copy, where nobody could tell what it erases.
+// It also refuses it after a second takeover. A bucket has one mark, so a copy from before the first takeover
+// could bring back the units that an earlier reset has erased from the previous window.
+func (n *Node) CheckQuotaReset(slot uint16) error {
+	switch {
+	case n.LacksCopy(slot):
+		return NoCopy(slot, "reset")
+	case n.All.Gaps.Count(slot) > 1:
+		return awaiting(slot, "awaits the counts from before two takeovers", "reset")
+	}
+	return nil
+}
+
 func (s *Store) peek(bucket *policy.Ask, req limit.Request, now int64) (limit.Decision, error) {
 	s.asked[0] = *bucket
 	_, err := s.Buckets.DecideAll(s.asked[:], req, now, s.decided[:])

@@ -135,27 +135,3 @@ func TestResetOfAGuessedBucketDuringAMistake(t *testing.T) {
 		}
 	})
 }
-
-func TestResetsOfAwaitedCounts(t *testing.T) {
-	servertest.Long(t)
-	servertest.Simulate(t, func(t *testing.T) {
-		const clients = 150
-		s := newTestClusterOf(t, 5, nil)
-		q := s.newQuotas(t, clients, loosely)
-		q.useAll(s.Nodes[0], 7)
-		q.send(s.Nodes[0], "RL.ALLOW key-%s 1 30d")
-		alive, dead := s.loseTwo(t)
-		if fewer, _ := q.compare(alive[0]); fewer == 0 {
-			t.Fatal("no slot had both copies on the dead nodes")
-		}
-		q.resetAndExpectRecords(alive[0], clients)
-		for i, reply := range q.send(alive[0], "DEL key-%s") {
-			if reply != ":1" {
-				t.Errorf("DEL of key %d: %s", i, reply)
-			}
-		}
-		startTogether(t, dead...)
-		s.expectHealed(t)
-		q.expectExact(alive[0])
-	})
-}

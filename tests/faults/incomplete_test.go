@@ -90,7 +90,6 @@ func TestCommandsRefuseWhileSlotsHaveNoCopy(t *testing.T) {
 		for path, text := range map[string]string{
 			"/clients?usage=quota":                 `href="/clients?incomplete=true&amp;usage=quota"`,
 			"/clients?usage=quota&incomplete=true": "Warning: " + noCopy,
-			"/clients":                             awaited,
 			"/?client=acme":                        awaited,
 			"/v1/explain?client=acme":              awaited,
 		} {

@@ -78,10 +78,15 @@ func (q *quotas) useAll(n *harness.Node, cost int, words ...string) {
 	}
 }
 
-// compare returns how many quotas have fewer and more used units than they were allowed.
+// compare returns how many quotas have fewer and more used units than they were allowed. One whose slot has no
+// copy counts as having fewer.
 func (q *quotas) compare(n *harness.Node) (fewer, more int) {
 	q.t.Helper()
 	for i, reply := range q.send(n, "RL.USAGE %s") {
+		if strings.HasPrefix(reply, "-TRYAGAIN slot ") && strings.Contains(reply, "has no copy") {
+			fewer++
+			continue
+		}
 		if !strings.Contains(reply, " used :") {
 			q.t.Fatalf("RL.USAGE %s: %s", quotaClient(i), reply)
 		}

@@ -142,7 +142,7 @@ func TestOlderCopyUndoesNoRefund(t *testing.T) {
 	})
 }
 
-// Resets win, and penalties return, although the slots change their owner again meanwhile.
+// Resets of rates win, and penalties return, although the slots change their owner again meanwhile.
 func TestChangesDuringGap(t *testing.T) {
 	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {
@@ -152,14 +152,13 @@ func TestChangesDuringGap(t *testing.T) {
 		q.useAll(s.Nodes[0], 7)
 		for range 2 {
 			q.send(s.Nodes[0], "RL.CHECK %s TIER login")
-			q.send(s.Nodes[0], "RL.ALLOW %s 2 30d")
+			q.send(s.Nodes[0], "RL.ALLOW %s 2 12h")
 		}
 		alive, dead := s.loseTwo(t)
 		for i := range 150 {
-			alive[0].Do(t, "RL.RESET "+quotaClient(i)+" POLICY quota")
 			alive[0].Do(t, "RL.RESET "+quotaClient(i)+" POLICY login")
-			q.used[i] = 0
 		}
+		q.send(alive[0], "RL.ALLOW %s 2 12h")
 		q.send(alive[0], "DEL %s")
 		q.useAll(alive[0], 3)
 		settle(t, alive...)
@@ -169,7 +168,7 @@ func TestChangesDuringGap(t *testing.T) {
 		startTogether(t, dead[0], dead[1], alive[2])
 		s.expectHealed(t)
 		q.expectExact(alive[0])
-		keys := q.send(alive[0], "RL.ALLOW %s 2 30d")
+		keys := q.send(alive[0], "RL.ALLOW %s 2 12h")
 		for i, login := range q.send(alive[0], "RL.CHECK %s TIER login") {
 			if strings.HasPrefix(login, "[:1 ") != (i < 150) || !strings.HasPrefix(keys[i], "[:1 :2 :1 ") {
 				t.Fatalf("client %d: the login got %s, and the deleted key %s", i, login, keys[i])
