@@ -26,7 +26,7 @@ func newOneChange(client string) *oneChange {
 
 func (h *oneChange) View() *history.View                    { return &h.view }
 func (h *oneChange) Latest(done func(*history.View, error)) { done(&h.view, nil) }
-func (*oneChange) Undo(_ history.Origin, _ uint64, _ []history.Edit, done func(uint64, error)) {
+func (*oneChange) Undo(_ history.Origin, _ uint64, _ *history.Plan, done func(uint64, error)) {
 	done(2, nil)
 }
 

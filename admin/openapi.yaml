@@ -741,7 +741,7 @@ components:
       in: query
       description: |
         Go ahead, with a warning, while slots have no copy. Otherwise a backup, a list of usage, a restore with buckets
-        and an undo that moves counts get 409 then, also in a dry run, and change nothing.
+        and an undo that changes windows get 409 then, also in a dry run, and change nothing.
       schema: {type: boolean}
     Batch:
       name: batch

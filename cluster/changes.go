@@ -197,13 +197,13 @@ func (m memberHistory) Latest(done func(*history.View, error)) {
 }
 
 // Undo implements history.Store.
-func (m memberHistory) Undo(origin history.Origin, of uint64, edits []history.Edit, done func(uint64, error)) {
+func (m memberHistory) Undo(origin history.Origin, of uint64, plan *history.Plan, done func(uint64, error)) {
 	m.n.write(func(ctx context.Context) {
-		if err := m.checkUndo(edits, origin.Time); err != nil {
+		if err := m.checkUndo(plan, origin.Time); err != nil {
 			done(0, &raftfsm.RefusedError{Reason: err.Error()})
 			return
 		}
-		done(m.n.raft.ProposeUndo(ctx, origin, of, edits))
+		done(m.n.raft.ProposeUndo(ctx, origin, of, plan))
 	}, func(err error) { done(0, err) })
 }
 
@@ -213,10 +213,15 @@ func (m memberHistory) Forget(id uint64, done func(error)) {
 }
 
 // checkUndo checks what an undo brings back as if it were new: against this node's bounds, and for old gateways.
-func (m memberHistory) checkUndo(all []history.Edit, now int64) error {
+func (m memberHistory) checkUndo(plan *history.Plan, now int64) error {
+	if plan.ChangesWindows || plan.ChangesBuckets || len(plan.Waits) > 0 { // an old node would move the counts
+		if err := m.n.checkLevel(raftfsm.RequiresUndoOfQuotas()); err != nil {
+			return err
+		}
+	}
 	ofClient := func(e history.Edit) bool { return e.Kind == history.Record || e.Kind == history.Grant }
-	edits := slices.DeleteFunc(slices.Clone(all), ofClient)
-	next, err := m.View().Apply(edits, 0, now)
+	edits := slices.DeleteFunc(slices.Clone(plan.Edits), ofClient)
+	next, err := m.View().Apply(edits, nil, 0, now)
 	if err != nil {
 		return err
 	}
@@ -247,13 +252,39 @@ func (m memberRecords) ChangeRecords(changes []policy.RecordChange, done func(po
 		done(policy.RecordResult{}, err)
 		return
 	}
-	c := raftfsm.RecordsChange{Changes: changes, Now: m.policies.n.cfg.Clock.Now()}
-	m.policies.propose(c, func(r raftfsm.Result, err error) {
+	n := m.policies.n
+	n.write(func(ctx context.Context) {
+		c, err := n.recordsChange(ctx, changes)
+		var r raftfsm.Result
+		if err == nil {
+			r, err = n.proposeAs(ctx, m.policies.origin, c)
+		}
 		if wrong, ok := errors.AsType[*policy.VersionError](err); ok {
 			wrong.Record = true
 		}
 		done(policy.RecordResult{Version: r.Version, Existed: r.Existed}, err)
-	})
+	}, func(err error) { done(policy.RecordResult{}, err) })
+}
+
+// recordsChange returns the command for changes, in which each new billing date waits for the end of a window.
+func (n *Node) recordsChange(ctx context.Context, changes []policy.RecordChange) (raftfsm.RecordsChange, error) {
+	mayChangeDate := func(c policy.RecordChange) bool { return c.Anchor != nil || c.Replace }
+	if !slices.ContainsFunc(changes, mayChangeDate) {
+		return raftfsm.RecordsChange{Changes: changes, Now: n.cfg.Clock.Now()}, nil
+	}
+	view, err := n.raft.Latest(ctx) // this node may lack the record or its quota
+	if err != nil {
+		return raftfsm.RecordsChange{}, err
+	}
+	c := raftfsm.RecordsChange{Changes: slices.Clone(changes), Now: n.cfg.Clock.Now()}
+	var slice yield.Slice
+	for i := range c.Changes {
+		slice.Check()
+		if change := &c.Changes[i]; change.Until == 0 {
+			change.Until = view.Policies.DateWaitsUntil(change, c.Now)
+		}
+	}
+	return c, n.checkReaders(c)
 }
 
 // checkRecordChanges keeps invalid changes out of the Raft log.

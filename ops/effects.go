@@ -86,16 +86,6 @@ func movesDates(old, next *policy.Rule) bool {
 	return policy.IsQuota(old.Spec) && next.Window >= old.Window && limit.Reschedules(old.Spec, next.Spec)
 }
 
-// dateWarnings returns one warning if any of the changes moves a billing date of view.
-func dateWarnings(view *policy.View, changes []policy.RecordChange) []string {
-	for i := range changes {
-		if view.MovesDate(&changes[i]) {
-			return []string{"moves a billing date" + display.ShortWindow}
-		}
-	}
-	return nil
-}
-
 // countUsed counts the buckets of a policy that have used units, until an owner fails or ctx ends. The
 // count is not complete either while slots have no copy.
 func (c *Core) countUsed(ctx context.Context, name string) (n int, complete bool) {

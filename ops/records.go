@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rlserver/rlserver/internal/base/yield"
 	"github.com/rlserver/rlserver/policy"
@@ -47,7 +48,7 @@ func (c *Core) ChangeRecord(caller Caller, change policy.RecordChange, done func
 		done(ChangedRecord{}, a.end(err))
 		return
 	}
-	moved := dateWarnings(view, changes)
+	moved := dateWarnings(view, changes, c.Now())
 	a.stores().Records.ChangeRecords(changes, func(stored policy.RecordResult, err error) {
 		view := c.View() // the write has brought it up to date
 		result := ChangedRecord{RecordResult: stored}
@@ -114,7 +115,7 @@ func (c *Core) ChangeRecords(
 	result.Warnings = view.RecordWarnings(changes)
 	if len(result.Refused) == 0 { // or the warnings would tell of a record that the caller may not see
 		revoked, unchanged := a.dropRevokedKeys(changes)
-		result.Warnings = slices.Concat(result.Warnings, dateWarnings(view, changes), revoked)
+		result.Warnings = slices.Concat(result.Warnings, dateWarnings(view, changes, c.Now()), revoked)
 		result.Unchanged = unchanged
 	}
 	if dryRun || len(changes) == 0 {
@@ -127,6 +128,17 @@ func (c *Core) ChangeRecords(
 	a.addNames("deleted", names[true])
 	c.warnOfRecords(result.Warnings)
 	return result, nil
+}
+
+// dateWarnings returns one warning if any of the changes moves a billing date of view.
+func dateWarnings(view *policy.View, changes []policy.RecordChange, now int64) []string {
+	for i := range changes {
+		if view.MovesDate(&changes[i], now) {
+			until := time.Unix(0, view.DateWaitsUntil(&changes[i], now)).UTC().Format(time.RFC3339)
+			return []string{"the new billing date waits for the end of the current window, at " + until + display.ShortWindow}
+		}
+	}
+	return nil
 }
 
 // dropRevokedKeys takes the revoked API keys out of changes, with a note for each. unchanged has the clients whose

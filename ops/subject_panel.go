@@ -138,13 +138,13 @@ func (q *inquiry) newResetOffers(ctx context.Context, confirm bool) (offers Rese
 func (q *inquiry) partialQuotas(ctx context.Context) []foundRow {
 	full := filter(q.rows, func(r *foundRow) bool { return r.isQuota() && !r.shared && !r.used() && !r.Unknown })
 	read, _ := q.readAgain(ctx, full) // it fails only for a used row
-	return filter(read, (*foundRow).Partial)
+	return filter(read, func(r *foundRow) bool { return r.Awaited })
 }
 
 // newConfirmation returns nil if the row has no units to erase, or if they cannot be read.
 func (q *inquiry) newConfirmation(ctx context.Context, row *foundRow) (_ *adminapi.RefilledBucket, caveats []string) {
 	rows, _ := q.readAgain(ctx, []foundRow{*row})
-	if len(rows) == 0 || rows[0].Unknown || !rows[0].used() && !rows[0].Partial() {
+	if len(rows) == 0 || rows[0].Unknown || !rows[0].used() && !rows[0].Awaited {
 		return nil, nil
 	}
 	return new(q.describeRefilled(&rows[0])), rows[0].caveats()
@@ -161,7 +161,7 @@ func (q *inquiry) checkConfirmed(rows []foundRow) error {
 		switch {
 		case row.Unknown:
 			return errorf(Unavailable, "the owner of the bucket did not say how many units are used")
-		case !row.used() && !row.Partial():
+		case !row.used() && !row.Awaited:
 		case err != nil, row.Used-int64(shown) > row.Decision.Limit/100:
 			return errorf(Conflict, "%s needs a confirmation of the units that are used now", row.policyName())
 		}

@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"cmp"
 	"strings"
 )
 
@@ -19,17 +18,16 @@ func (v *View) PeakScopes() int { return v.census.peakScopes }
 
 // census counts what the policies of a set name, and how much room they take.
 type census struct {
-	scopeSizes     countTree // how many limits and blocks each scope has
-	tiers          countTree // how many rules name each tier, in lower case
-	quotaEndpoints countTree // how many quotas with PER client have each first ENDPOINT, or ""
-	peakScopes     int
-	listed         int // sum of Rule.listedCombinations
-	longRanges     int // sum of Rule.longRanges
+	scopeSizes countTree // how many limits and blocks each scope has
+	tiers      countTree // how many rules name each tier, in lower case
+	peakScopes int
+	listed     int // sum of Rule.listedCombinations
+	longRanges int // sum of Rule.longRanges
 }
 
 func (c *census) copy() census {
 	next := *c
-	next.scopeSizes, next.tiers, next.quotaEndpoints = c.scopeSizes.copy(), c.tiers.copy(), c.quotaEndpoints.copy()
+	next.scopeSizes, next.tiers = c.scopeSizes.copy(), c.tiers.copy()
 	return next
 }
 
@@ -43,9 +41,6 @@ func (c *census) update(r *Rule, sign int) {
 	if r.takesScope() {
 		c.scopeSizes.add(r.Scope, sign)
 		c.peakScopes = max(c.peakScopes, countsIn(c.scopeSizes).Len())
-	}
-	if r.isQuota() && r.Per == nil {
-		c.quotaEndpoints.add(cmp.Or(r.EndpointValues()...), sign)
 	}
 }
 

@@ -62,7 +62,7 @@ func TestRecordsAnchor(t *testing.T) {
 		if got := windowEnd(spec, now); got != utc(t, want) {
 			t.Errorf("%s: the window ends at %s, want %s", options, formatTime(got), want)
 		}
-		if got, _, _ := v.Schedule(v.Get("p").Bucket(nil, request("client=10.0.0.1", "endpoint=/x"))); got != spec {
+		if got, _, _ := v.Schedule(v.Get("p").Bucket(nil, request("client=10.0.0.1", "endpoint=/x")), now); got != spec {
 			t.Errorf("%s: the bucket's key leads to another schedule", options)
 		}
 		if specAt(v, "p", "other", now) != v.Get("p").Spec {

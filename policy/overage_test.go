@@ -36,14 +36,3 @@ func TestAnotherSpellingGainsNoOverage(t *testing.T) {
 		t.Errorf("got %+v", picks)
 	}
 }
-
-func TestDetoursKeepTheOverage(t *testing.T) {
-	v := edited(t, exactView(t, "p OVERAGE unlimited"+aMonth), "p LIMIT 5 WINDOW 1m")
-	loaded, err := v.WithoutDetours().WithDetours(saved(v))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if all := loaded.Detours(v.Get("p").Bucket(nil, request()), 0, 0); len(all) != 1 || all[0].Spec.Burst != limit.MaxUnits {
-		t.Errorf("got %+v", all)
-	}
-}

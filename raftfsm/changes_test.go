@@ -39,7 +39,7 @@ func (m *machine) reverse(id uint64) (undo, history.Plan) {
 		m.tb.Fatalf("change %d: %v, %v", id, ok, change.Irreversible())
 	}
 	plan := h.Reverse(change, now)
-	return undo{id, now, plan.Edits}, plan
+	return undo{id, now, plan.Edits, plan.Waits}, plan
 }
 
 func historyLines(v *View) (lines []string) {
@@ -63,6 +63,15 @@ func contents(v *View) (b []byte) {
 		b = fmt.Appendln(b, g.Client, g.Bucket, g.Units, g.End)
 	}
 	return append(b, v.Domains.Text()...)
+}
+
+func goldenWaitingUndo(t *testing.T) undo {
+	t.Helper()
+	p := newPlanner(t)
+	p.anchor("2001-01-10")
+	p.now += 7 * aDay
+	plan := p.plan(1)
+	return undo{1, p.now, plan.Edits, plan.Waits}
 }
 
 func goldenUndo(t *testing.T, r *policy.Rule) undo {

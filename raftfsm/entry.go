@@ -54,6 +54,10 @@ const (
 	typeForget Type = 30 // removes the values of a change from the history
 
 	typeSetSlow Type = 31
+
+	// These are typeRecordsChange and typeUndo with the times until which new billing dates wait.
+	typeWaitingRecords Type = 32
+	typeWaitingUndo    Type = 33
 )
 
 // kind describes one type of Raft log entry.
@@ -102,6 +106,9 @@ func kinds() map[Type]kind {
 		typeForget: {"forget", prefetchLevel, readAs(readForget)},
 
 		typeSetSlow: {"set-slow", slowLevel, readAs(readSetSlow)},
+
+		typeWaitingRecords: {"waiting-records", quotaLevel, readAs(readWaitingRecords)},
+		typeWaitingUndo:    {"waiting-undo", quotaLevel, readAs(readWaitingUndo)},
 	}
 }
 

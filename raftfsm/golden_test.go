@@ -75,6 +75,10 @@ func golden(t *testing.T) map[string]Command {
 		"forget-1": Forget{300},
 
 		"set-slow-1": SetSlow{nodeID(1), true},
+
+		"waiting-records-1": recordsOf(
+			policy.RecordChange{Name: "a"}, policy.RecordChange{Name: "b", Anchor: new("2026-01-31"), Until: 2e18}),
+		"waiting-undo-1": goldenWaitingUndo(t),
 	}
 }
 

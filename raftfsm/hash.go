@@ -14,7 +14,7 @@ import (
 
 // hash is equal for members with the same state at the same Index, whether they have replayed the Raft log or restored
 // a Raft snapshot. It leaves out the results of requests, whose texts differ between releases, and whatever Raft
-// snapshots do not store. It also leaves out detours, the pieces of incomplete entries, and all of the history but its
+// snapshots do not store. It also leaves out the pieces of incomplete entries, and all of the history but its
 // latest ID, which may take many megabytes. Members of different releases compare it.
 func (v *View) hash() uint64 { return new(hasher).hash(v) }
 

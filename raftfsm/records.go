@@ -19,15 +19,36 @@ type RecordsChange struct {
 	Now     int64 // the proposer's time, in Unix nanoseconds
 }
 
-func (RecordsChange) kind() Type { return typeRecordsChange }
+func (c RecordsChange) kind() Type {
+	if slices.ContainsFunc(c.Changes, func(change policy.RecordChange) bool { return change.Until != 0 }) {
+		return typeWaitingRecords
+	}
+	return typeRecordsChange
+}
+
 func (c RecordsChange) append(b []byte) []byte {
 	const usualSize = 80 // of a change with one key
 	b = slices.Grow(appendNumber(b, uint64(c.Now)), usualSize*len(c.Changes))
 	var slice yield.Slice
-	return wire.AppendList(b, c.Changes, func(b []byte, change policy.RecordChange) []byte {
+	b = wire.AppendList(b, c.Changes, func(b []byte, change policy.RecordChange) []byte {
 		slice.Check()
 		return appendRecordChange(b, change)
 	})
+	if c.kind() == typeWaitingRecords {
+		for i := range c.Changes {
+			b = appendNumber(b, uint64(c.Changes[i].Until))
+		}
+	}
+	return b
+}
+
+func readWaitingRecords(d *decoder) RecordsChange {
+	c := readRecordsChange(d)
+	for i := range c.Changes {
+		c.Changes[i].Until = d.time()
+	}
+	d.Require(c.kind() == typeWaitingRecords)
+	return c
 }
 
 func readRecordsChange(d *decoder) RecordsChange {
@@ -122,6 +143,24 @@ func (s *state) restoreRecords(d *decoder) {
 			Version: d.Uvarint(), Name: d.text(), Tier: d.text(), Anchor: d.text(),
 			AnchorSince: d.time(), Attrs: readAttrs(d), Keys: wire.ReadList(d, readKeyHash),
 		})
+	}
+}
+
+// saveFormerDates writes Former and Until of the records that have them.
+func (s *state) saveFormerDates(write func([]byte)) {
+	writeChunks(write, s.Policies.Records().WithFormerDates(), func(b []byte, r policy.Record) []byte {
+		return appendNumber(appendText(appendText(b, r.Name), r.Former), uint64(r.Until))
+	})
+}
+
+func (s *state) restoreFormerDates(d *decoder) {
+	records := s.restoredRecords()
+	for n := d.Count(); n > 0 && d.Err() == nil; n-- {
+		record, exists := records.Get(d.text())
+		record.Former, record.Until = d.text(), d.time()
+		if d.Require(exists); exists {
+			records.Put(&record)
+		}
 	}
 }
 

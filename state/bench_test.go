@@ -172,26 +172,6 @@ func BenchmarkDecideAll(b *testing.B) {
 	}
 }
 
-// BenchmarkDetour measures the charge of a quota after a change: of nothing, of another quota, and of itself.
-func BenchmarkDetour(b *testing.B) {
-	const limits = " LIMIT 1000000000000; q TIER q WINDOW "
-	for name, policies := range map[string]string{
-		"none": month + limits + "1d", "other": month + limits + "1m", "own": typo + limits + "1d",
-	} {
-		b.Run(name, func(b *testing.B) {
-			o := newOwner(b, month+limits+"1d")
-			o.apply(policies)
-			asks, out := []Ask{o.ask()}, make([]limit.Decision, 1)
-			b.ReportAllocs()
-			for b.Loop() {
-				if allowed, err := o.DecideAll(asks, take(1), o.now, out); !allowed || err != nil {
-					b.Fatal(allowed, err)
-				}
-			}
-		})
-	}
-}
-
 // BenchmarkDecideNewKeys measures new keys at the memory limit, where each causes an eviction.
 func BenchmarkDecideNewKeys(b *testing.B) {
 	s := newStore(b, maxMemory(16<<20))

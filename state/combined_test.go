@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"fmt"
 	"testing"
 
 	"github.com/rlserver/rlserver/limit"
@@ -53,12 +54,13 @@ func (o *owner) expectBoth(current, previous int64) {
 	}
 }
 
+// newDates returns the ways in which the window of an owner's client comes to end at the anchor soon.
 func newDates() map[string]func(o *owner) {
 	return map[string]func(o *owner){
-		"of the client": func(o *owner) { o.record("pro", soon) },
-		"of the policy": func(o *owner) {
-			o.record("pro", "")
-			o.apply(month + " ANCHOR " + soon)
+		"of a new record": func(o *owner) { o.recordAnew(soon) },
+		"of a new record, which gets another": func(o *owner) {
+			o.recordAnew(soon)
+			o.record("pro", "2026-01-15T12:00")
 		},
 	}
 }
@@ -118,20 +120,6 @@ func TestUnitsOfAFallbackFindTheirWindow(t *testing.T) {
 	})
 }
 
-// A gateway that is cut off from the leader still sends the spec from before the mistake.
-func TestLaggingSenderEndsNoWindow(t *testing.T) {
-	o := newOwner(t, month)
-	o.charge(100)
-	old := o.view
-	id := o.apply("p WINDOW 1s")
-	for range 3 {
-		o.wait(second * 7 / 10)
-		o.decideBy(old, take(10))
-	}
-	o.undo(id)
-	o.expectBoth(130, 0)
-}
-
 // The bucket has been idle since before the new billing date, so it has the windows that the sender knows.
 func TestLaggingSenderMissesNoBillingDate(t *testing.T) {
 	for name, change := range newDates() {
@@ -146,63 +134,6 @@ func TestLaggingSenderMissesNoBillingDate(t *testing.T) {
 			o.expectBoth(13, 100)
 		})
 	}
-}
-
-// A restore follows the reset at once. That must neither happen again, nor count as a reset of the wrong bucket.
-func TestRestoreAfterAResetInTheWrongBucket(t *testing.T) {
-	const spare = month + "; spare TIER spare WINDOW 1mo"
-	t.Run("the note of the reset returns", func(t *testing.T) {
-		o := newOwner(t, spare)
-		o.charge(100)
-		backup := o.backUp()
-		id := o.record("spare", "2026-01-20T12:00")
-		o.ResetPolicy(o.ask(), o.now)
-		failed := o.failOver(o.copy())
-		o.restoreAll(backup, RestoreOptions{})
-		o.mergeAll(failed)
-		o.undo(id)
-		o.expectUsed(100)
-	})
-	t.Run("the note returns after the billing date", func(t *testing.T) {
-		o := newOwner(t, spare)
-		o.record("pro", soon)
-		o.charge(100)
-		backup := o.backUp()
-		id := o.record("spare", soon)
-		o.ResetPolicy(o.ask(), o.now)
-		o.wait(10 * minute)
-		failed := o.failOver(o.copy())
-		o.restoreAll(backup, RestoreOptions{})
-		o.mergeAll(failed)
-		o.undo(id)
-		o.expectBoth(0, 100)
-	})
-	t.Run("the bucket has not followed a new billing date", func(t *testing.T) {
-		o := newOwner(t, month)
-		o.charge(100)
-		backup := o.backUp()
-		o.charge(50)
-		o.record("pro", soon)
-		id := o.apply(month + " BUCKET wrong")
-		o.ResetPolicy(o.ask(), o.now)
-		o.wait(10 * minute)
-		o.restoreAll(backup, RestoreOptions{})
-		o.undo(id)
-		o.expectBoth(0, 100)
-	})
-	t.Run("the mistake is made again", func(t *testing.T) {
-		o := newOwner(t, spare)
-		id := o.record("spare", "2026-01-20T12:00")
-		o.charge(7)
-		backup := o.backUp()
-		o.undo(id)
-		o.ResetPolicy(o.ask(), o.now)
-		o.charge(30)
-		id = o.record("spare", "2026-01-20T12:00")
-		o.restoreAll(backup, RestoreOptions{})
-		o.undo(id)
-		o.expectUsed(30)
-	})
 }
 
 // The returning copy has only units that the owner knew before the refund.
@@ -246,7 +177,7 @@ func TestRestoredCopyWithEarlierWindowsReturns(t *testing.T) {
 		backup := o.backUp()
 		o.charge(beforeTheGap)
 		o.Gaps.Set(0, []uint64{2}, o.now)
-		o.record("pro", soon)
+		o.recordAnew(soon)
 		o.charge(1)
 		o.wait(10 * minute)
 		o.charge(20)
@@ -311,29 +242,6 @@ func TestOldCopyReturnsLongAfterAnUndo(t *testing.T) {
 	o.expectBoth(110, 0)
 }
 
-// The owner has moved the units back, but fails before its replica learns of that. A restore starts another kept count.
-func TestUndoIsRepeatedAfterATakeover(t *testing.T) {
-	for _, restores := range []bool{false, true} {
-		o := newOwner(t, month)
-		o.charge(100)
-		backup := o.backUp()
-		id := o.apply(month + " BUCKET wrong")
-		o.charge(30)
-		wrong := o.ask().Key
-		if restores {
-			o.restoreAll(backup, RestoreOptions{})
-		}
-		replica := o.copy()
-		o.undo(id)
-		o.expectUsed(130)
-		failed := o.failOver(replica)
-		o.InspectPolicy(0, wrong, o.now) // the undo begins with this bucket
-		o.charge(5)
-		o.mergeAll(failed)
-		o.expectUsed(135)
-	}
-}
-
 func TestOutageLeavesNoDebt(t *testing.T) {
 	for algorithm := range limit.Concurrency {
 		spec := limit.Spec{Algorithm: algorithm, Limit: 5, Burst: 5, Window: 15 * minute}
@@ -356,98 +264,6 @@ func TestOutageLeavesNoDebt(t *testing.T) {
 	}
 }
 
-// The true billing date passes during the mistake. The failed owner has five units that its replica lacks.
-func TestCopyFromAMistakeReturns(t *testing.T) {
-	for name, m := range mistakes() {
-		for _, undoFirst := range []bool{false, true} {
-			o := newOwner(t, m.policies)
-			if o.ask().Spec.Calendar == nil {
-				continue
-			}
-			o.wait(10*day - minute)
-			o.charge(100)
-			key := o.ask().Key
-			id := m.make(o)
-			if string(o.ask().Key) != string(key) {
-				continue // the last units before a failure stay in the other bucket
-			}
-			t.Run(name, func(t *testing.T) {
-				o.t = t
-				o.charge(1)
-				replica := o.copy()
-				o.charge(5)
-				o.wait(minute)
-				o.charge(2)
-				failed := o.failOver(replica)
-				o.charge(1)
-				o.wait(second)
-				if !undoFirst {
-					o.mergeAll(failed)
-				}
-				o.undo(id)
-				o.mergeAll(failed)
-				o.expectBoth(3, 106)
-			})
-		}
-	}
-}
-
-func TestResetOfAMovedQuotaReturns(t *testing.T) {
-	o, id := mistaken(t, month+" BUCKET b")
-	o.ResetPolicy(o.ask(), o.now)
-	o.mergeAll(o.failOver(nil))
-	o.undo(id)
-	o.expectUsed(0)
-}
-
-func TestResetReportsTheUnitsOfAKeptCount(t *testing.T) {
-	for _, policies := range []string{typo, "q WINDOW 1m"} {
-		o, _ := mistaken(t, policies)
-		if first, again := o.ResetPolicy(o.ask(), o.now), o.ResetPolicy(o.ask(), o.now); !first || again {
-			t.Errorf("%s: the first reset reports %t, and the second %t", policies, first, again)
-		}
-	}
-}
-
-func TestUndoKeepsARestore(t *testing.T) {
-	for name, m := range mistakes() {
-		t.Run(name, func(t *testing.T) {
-			right, wrong := newOwner(t, m.policies), newOwner(t, m.policies)
-			var id uint64
-			for _, o := range []*owner{right, wrong} {
-				o.charge(900)
-				backup := o.backUp()
-				if o == wrong {
-					id = m.make(o)
-				}
-				o.wait(2 * minute)
-				o.ResetPolicy(o.ask(), o.now)
-				o.charge(1)
-				o.restoreAll(backup, RestoreOptions{})
-			}
-			if !bytes.Equal(wrong.ask().Key, right.ask().Key) { // the unit in the other bucket is added to the restored ones
-				right.charge(1)
-			}
-			wrong.undo(id)
-			if got, want := wrong.charge(0), right.charge(0); got != want {
-				t.Errorf("got %+v, want %+v", got, want)
-			}
-			wrong.expectPrevious(right.lastWindow())
-		})
-	}
-}
-
-func TestUndoKeepsTheRestoreOfALaterBackup(t *testing.T) {
-	o := newOwner(t, month)
-	id := o.apply(month + " ZONE Asia/Tokyo")
-	o.charge(900)
-	backup := o.backUp()
-	o.ResetPolicy(o.ask(), o.now)
-	o.restoreAll(backup, RestoreOptions{})
-	o.undo(id)
-	o.expectUsed(900)
-}
-
 func TestRestoreAfterANewBillingDate(t *testing.T) {
 	for name, change := range newDates() {
 		t.Run(name, func(t *testing.T) {
@@ -464,6 +280,78 @@ func TestRestoreAfterANewBillingDate(t *testing.T) {
 	}
 }
 
+func TestRestoreAfterManyWrongDates(t *testing.T) {
+	for name, change := range map[string]func(o *owner){
+		"of a new record": func(o *owner) { o.recordAnew(soon) },
+		"of an existing record": func(o *owner) {
+			o.record("pro", "2026-01-25T12:00")
+			o.wait(10 * day)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := newOwner(t, month)
+			o.charge(900)
+			backup := o.backUp()
+			change(o)
+			o.wait(10 * minute)
+			o.charge(5)
+			for wrong := range 6 {
+				o.undo(o.record("pro", fmt.Sprint("2026-01-2", wrong)))
+			}
+			o.restoreAll(backup, RestoreOptions{})
+			o.expectBoth(5, 900)
+		})
+	}
+}
+
+// The owner and its replica fail, and their copies return on both sides of the window's end.
+func TestCopiesCountOnceAfterALaterDate(t *testing.T) {
+	const later = "2026-01-25T12:00"
+	for name, change := range map[string]func(o *owner){
+		"of an existing record": func(o *owner) { o.record("pro", later) },
+		"of a new record":       func(o *owner) { o.recordAnew(later) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := newOwner(t, month)
+			o.charge(100)
+			change(o)
+			failed := o.failOver(nil)
+			o.charge(2)
+			o.mergeAll(failed)
+			o.expectBoth(102, 0)
+			o.wait(11 * day)
+			o.mergeAll(failed)
+			o.expectBoth(0, 102)
+		})
+	}
+}
+
+// The sender's clock is a moment behind the owner's, so it still names the former date.
+func TestWindowAfterTheWaitFollowsTheNewDate(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(100)
+	o.record("pro", "2026-01-25T12:00")
+	o.wait(january(20) - 1 - o.now)
+	early := o.ask()
+	o.now++
+	_, err := o.DecideAll([]Ask{early}, take(7), o.now, make([]limit.Decision, 1))
+	o.must(err)
+	failed := o.failOver(nil)
+	o.wait(6 * day)
+	o.mergeAll(failed)
+	o.expectBoth(0, 7)
+}
+
+func TestSendersWithOtherPoliciesEndNoCount(t *testing.T) {
+	o := newOwner(t, month)
+	other := o.view.Set(o.rules("p WINDOW 1s")...)
+	for range 3 {
+		o.decideBy(other, take(10))
+		o.wait(2 * second)
+	}
+	o.expectBoth(30, 0)
+}
+
 func TestRestoreRepeatsNoUndoneMistake(t *testing.T) {
 	o := newOwner(t, month)
 	o.charge(100)
@@ -477,13 +365,15 @@ func TestRestoreRepeatsNoUndoneMistake(t *testing.T) {
 }
 
 func TestOnlyBucketsPenaltiesAndPreviousWindowsAreRestored(t *testing.T) {
-	o, _ := mistaken(t, month+" BUCKET b")
+	o := newOwner(t, month)
+	o.charge(100)
+	o.apply(month + " BUCKET b")
 	o.Gaps.Set(0, []uint64{5}, o.now)
 	o.ResetPolicy(o.ask(), o.now)
 	o.charge(1)
 	o.Flush()
 	other := newOwner(t, month)
-	if other.restoreAll(o.copy(), RestoreOptions{}); len(o.copy()) != 6 || len(other.copy()) != 2 {
+	if other.restoreAll(o.copy(), RestoreOptions{}); len(o.copy()) != 4 || len(other.copy()) != 2 {
 		t.Errorf("%d of %d entries were restored, want the two buckets", len(other.copy()), len(o.copy()))
 	}
 }
@@ -493,89 +383,6 @@ func TestEveryKindIsFoundByItsPrefix(t *testing.T) {
 		if got := kindOf([]byte(kinds[k].prefix + "\x01p")); got != k {
 			t.Errorf("kind %d is read as %d, or lacks a row", k, got)
 		}
-	}
-}
-
-// Each story has a reset or an idle client where a billing date passes during a mistake.
-func TestBillingDatesPassAroundAMistake(t *testing.T) {
-	stories := map[string]story{
-		"reset after the wrong date": during(func(o *owner) {
-			o.wait(10 * minute)
-			o.ResetPolicy(o.ask(), o.now)
-		}),
-		"reset before the true date": func(o *owner, err, undo func()) {
-			o.wait(10*day - 3*minute)
-			during(func(o *owner) {
-				o.ResetPolicy(o.ask(), o.now)
-				o.charge(23)
-				o.wait(5 * minute)
-			})(o, err, undo)
-		},
-		"idle since a new date": func(o *owner, err, undo func()) {
-			o.charge(100)
-			o.wait(second)
-			o.record("pro", "2026-01-10T12:00:30")
-			o.wait(second)
-			err()
-			o.wait(40 * second)
-			o.load(o.copy())
-			undo()
-		},
-	}
-	for name, m := range mistakes() {
-		for title, story := range stories {
-			t.Run(name+"/"+title, func(t *testing.T) {
-				right, wrong := newOwner(t, m.policies), newOwner(t, m.policies)
-				var last uint64
-				story(right, func() {}, func() {})
-				story(wrong, func() { last = m.make(wrong) }, func() { wrong.undo(last) })
-				if got, want := wrong.charge(1), right.charge(1); got != want {
-					t.Errorf("got %+v, want %+v", got, want)
-				}
-				wrong.expectPrevious(right.lastWindow())
-			})
-		}
-	}
-}
-
-// The client has been idle since it got its anchor, so its bucket has the same windows as a mistake that removes that.
-func TestIdleCopyIsNotTakenForAMistake(t *testing.T) {
-	o := newOwner(t, month)
-	o.record("pro", "")
-	o.wait(2 * day)
-	o.charge(100)
-	o.record("pro", "2026-01-20T12:00")
-	o.wait(2 * day)
-	o.undo(o.record("pro", ""))
-	o.wait(second)
-	o.mergeAll(o.failOver(nil))
-	o.expectUsed(100)
-}
-
-// A true billing date passes while the copy is away, and then a mistake is made. It is undone after the return.
-func TestCopyFromBeforeABillingDateReturnsDuringAMistake(t *testing.T) {
-	for name, m := range mistakes() {
-		t.Run(name, func(t *testing.T) {
-			right, wrong := newOwner(t, m.policies), newOwner(t, m.policies)
-			var id uint64
-			for _, o := range []*owner{right, wrong} {
-				o.charge(100)
-				failed := o.failOver(nil)
-				o.charge(7)
-				o.record("pro", "2026-01-10T12:00:10")
-				o.wait(20 * second)
-				if o == wrong {
-					id = m.make(o)
-				}
-				o.wait(2 * minute)
-				o.mergeAll(failed)
-			}
-			wrong.undo(id)
-			if got, want := wrong.lastWindow().Used, right.lastWindow().Used; got != want {
-				t.Errorf("the previous window has %d units, want %d", got, want)
-			}
-			wrong.expectUsed(1000 - right.charge(0).Remaining)
-		})
 	}
 }
 
@@ -589,7 +396,7 @@ func TestBucketThatAQuotaHasLeftKeepsItsBillingDate(t *testing.T) {
 			o := newOwner(t, month)
 			o.charge(100)
 			old := o.failOver(nil)
-			o.record("pro", soon)
+			o.recordAnew(soon)
 			o.wait(10 * minute)
 			o.charge(7)
 			id := o.apply(month + " BUCKET b")
@@ -602,85 +409,20 @@ func TestBucketThatAQuotaHasLeftKeepsItsBillingDate(t *testing.T) {
 	}
 }
 
-// The client's anchor was set during the current window, so the copy could also be one that has been idle since then.
-func TestCopyWithBasesReturnsAfterAnUndo(t *testing.T) {
-	o := newOwner(t, month)
-	o.record("pro", "")
-	o.wait(second)
-	o.charge(64)
-	first := o.failOver(nil)
-	o.charge(173)
-	id := o.apply(month + " ZONE Asia/Tokyo")
-	o.wait(second)
-	o.charge(73)
-	later := o.copy()
-	o.load(later)
-	o.Gaps.Set(0, []uint64{5, 9}, o.now)
-	o.undo(id)
-	o.wait(second)
-	o.mergeAll(first)
-	for _, r := range later {
-		o.must(o.Accounts.Merge(0, 5, &r, o.now))
-	}
-	o.expectUsed(310)
-}
-
 // A node loads a slot at its first use, which may be the backup itself.
 func TestBackupOfABucketThatHasJustArrived(t *testing.T) {
 	o := newOwner(t, month)
 	o.charge(98)
 	saved := o.copy()
 	o.wait(second)
-	o.record("pro", soon)
+	o.recordAnew(soon)
 	o.wait(10 * minute)
 	o.load(saved)
 	backup := o.backUp()
 
 	other := newOwner(t, month)
 	other.now = o.now
-	other.record("pro", soon)
+	other.recordAnew(soon)
 	other.restoreAll(backup, RestoreOptions{})
 	other.expectBoth(0, 98)
-}
-
-func TestUndoneMoveKeepsNoBackupFromARestore(t *testing.T) {
-	o, id := mistaken(t, month+" BUCKET b")
-	o.undo(id)
-	o.charge(1)
-	backup := o.backUp()
-	o.ResetPolicy(o.ask(), o.now)
-	o.record("pro", soon)
-	o.charge(1)
-	o.restoreAll(backup, RestoreOptions{})
-	o.expectUsed(122)
-}
-
-// No policy has the bucket any more, so nothing says which windows are its true ones.
-func TestUnpaidUnitsOfAMistakeReachABucketWithoutAPolicy(t *testing.T) {
-	for _, used := range []int64{100, 0} {
-		o := newOwner(t, month)
-		o.charge(used)
-		short := o.apply("p WINDOW 1m")
-		unpaid := o.unpaid(5)
-		o.undo(short)
-		moved := o.apply(month + " BUCKET b")
-		o.must(o.Accounts.Add(0, unpaid, o.now))
-		o.undo(moved)
-		o.expectUsed(used + 5)
-	}
-}
-
-func TestUnpaidUnitsOfAnUndoneMistakeArriveDuringTheNext(t *testing.T) {
-	o := newOwner(t, month)
-	o.charge(100)
-	o.record("pro", soon)
-	o.wait(10 * minute)
-	id := o.record("pro", "2026-01-10T12:15")
-	late := o.unpaid(7)
-	o.undo(id)
-	o.wait(10 * minute)
-	id = o.apply(month + " BUCKET b")
-	o.must(o.Accounts.Add(0, late, o.now))
-	o.undo(id)
-	o.expectBoth(7, 100)
 }

@@ -51,6 +51,7 @@ func (r *Record) withBucket(bucket, other []byte) *Record {
 // storedKey returns the key under which the store counts the bucket that a request names. Without its marks, the
 // request still finds a bucket that has got a label by them. No slot may be locked.
 func (l *Labels) storedKey(slot uint16, key []byte, now int64) []byte {
+	l.store.Kept.follow(slot, now)
 	sl, labeled := &l.store.slots[slot%Slots], policy.Labeled(key, slot)
 	if policy.HasMarks(key) {
 		l.learnMarks(labeled)

@@ -85,12 +85,9 @@ func checkStore(tb rapid.TB, s *Store) {
 	refs := map[specKey]int64{}
 	for i := range s.slots {
 		sl := &s.slots[i]
-		var inSlot, policiesInSlot, kept int32
+		var inSlot, policiesInSlot int32
 		sl.ascend(func(h uint64, e *entry) bool {
 			inSlot++
-			if e.kind().isKept() {
-				kept++
-			}
 			memory += sl.bytes(e)
 			ids += s.ids.bytesOf(sl, e)
 			refs[s.specs.record(e.bits).specKey]++
@@ -118,9 +115,6 @@ func checkStore(tb rapid.TB, s *Store) {
 		})
 		if inSlot != sl.keys || policiesInSlot != sl.policies || min(inSlot, maxPeak) > int32(sl.peak) {
 			tb.Errorf("slot %d: keys = %d, policies = %d, peak = %d, want %d and %d", i, sl.keys, sl.policies, sl.peak, inSlot, policiesInSlot)
-		}
-		if got := s.Kept.inSlot[i].Load(); got != kept {
-			tb.Errorf("slot %d: kept = %d, want %d", i, got, kept)
 		}
 		ranks := []rank{strangerRank, planDetailRank, planRank, detailRank, customerRank}
 		listed := func(r rank) bool { return s.Evictor.pools[sl.level(r)].has(uint16(i)) }

@@ -16,22 +16,11 @@ func meteredUntilJanuary(used int64) endedWindow {
 
 func TestOverageOutlasts(t *testing.T) {
 	for name, event := range map[string]func(o *owner){
-		"an undo of other windows": func(o *owner) {
-			id := o.apply("p WINDOW 1d LIMIT 5000")
-			o.charge(100)
-			o.undo(id)
-		},
 		"an undo of another bucket": func(o *owner) {
-			id := o.apply(month + " BUCKET other")
+			o.undo(o.apply(month + " BUCKET other"))
 			o.charge(100)
-			o.undo(id)
 		},
-		"a sender with other windows": func(o *owner) {
-			id := o.record("pro", "2026-01-25T12:00")
-			lagging := o.view
-			o.undo(id)
-			o.decideBy(lagging, take(100))
-		},
+		"a sender with other windows": func(o *owner) { o.decideBy(o.view.Set(o.rules(metered+" ZONE Asia/Tokyo")...), take(100)) },
 		"a fallback": func(o *owner) { o.must(o.Accounts.Add(0, o.unpaid(100), o.now)) },
 	} {
 		t.Run(name, func(t *testing.T) {

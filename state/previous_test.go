@@ -169,31 +169,16 @@ func TestPreviousWindowEndsWithTheNext(t *testing.T) {
 	}
 }
 
-func TestNewAnchorEndsTheWindowOfAnIdleClient(t *testing.T) {
+func TestNewRecordEndsTheWindowOfAnIdleClient(t *testing.T) {
 	o := newOwner(t, month)
 	o.charge(100)
 	o.wait(minute)
-	o.record("pro", "2026-01-15T12:00")
+	o.recordAnew("2026-01-15T12:00")
 	o.wait(6 * day)
 	for range 2 {
 		o.expectPrevious(endedWindow{Start: january(15) - 31*day, End: january(15), Limit: 1000, Used: 100})
 		o.charge(1)
 	}
-}
-
-func TestUndoBringsBackThePreviousWindow(t *testing.T) {
-	o := newOwner(t, month)
-	o.charge(100)
-	o.wait(11 * day)
-	o.charge(5)
-	id := o.record("pro", "2026-01-21T12:01")
-	traffic(o)
-	if got := o.lastWindow().Used; got != 12 {
-		t.Fatalf("the mistake ended a window with %d units", got)
-	}
-	o.undo(id)
-	o.expectPrevious(untilJanuary(100))
-	o.expectUsed(26)
 }
 
 func TestRestoreOfAPreviousWindow(t *testing.T) {
@@ -355,7 +340,7 @@ func TestUnpaidUnitsArriveBeforeTheirMistake(t *testing.T) {
 	for _, age := range []int64{minute, 2 * day} {
 		o := newOwner(t, month)
 		o.charge(100)
-		o.record("pro", soon)
+		o.recordAnew(soon)
 		o.wait(5*minute + age)
 		o.charge(3)
 
@@ -420,26 +405,17 @@ func TestEmptiedWindowIsNotClosedByACopy(t *testing.T) {
 		"settlement": func(o *owner) { o.decideBy(o.view, limit.Request{ID: 1, End: true}) },
 	}
 	for name, empty := range events {
-		for _, withMistake := range []bool{false, true} {
-			t.Run(fmt.Sprint(name, "/", withMistake), func(t *testing.T) {
-				o := newOwner(t, month)
-				o.wait(10*day - 3*second)
-				var mistake uint64
-				if withMistake {
-					mistake = o.apply(month + " ZONE America/Chicago")
-				}
-				o.decideBy(o.view, limit.Request{ID: 1, Cost: 100})
-				journal := o.changes()
-				empty(o)
-				o.wait(3 * second)
-				o.charge(3)
-				o.load(append(journal, o.changes()...))
-				if withMistake {
-					o.undo(mistake)
-				}
-				o.expectBoth(3, 0)
-			})
-		}
+		t.Run(name, func(t *testing.T) {
+			o := newOwner(t, month)
+			o.wait(10*day - 3*second)
+			o.decideBy(o.view, limit.Request{ID: 1, Cost: 100})
+			journal := o.changes()
+			empty(o)
+			o.wait(3 * second)
+			o.charge(3)
+			o.load(append(journal, o.changes()...))
+			o.expectBoth(3, 0)
+		})
 	}
 }
 

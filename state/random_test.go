@@ -18,15 +18,13 @@ type twins struct {
 	replica      *Store // of wrong
 
 	mistake  uint64 // the change that is not undone yet, or 0
-	moves    bool   // it has selected another bucket
+	moves    bool   // it has selected another bucket, so right gets no requests
 	dated    bool   // the client has got its last billing date
 	backups  [2][]Record
 	awaited  []Record // nil unless the slot has no copy
 	gaps     uint64
 	reserved uint64 // the ID of a request in flight, or 0
 	requests uint64
-	slack    int64 // units that wrong may have more: those that a restore finds in another bucket
-	moved    int64 // units that were charged to another bucket
 }
 
 func (w *twins) both(do func(o *owner)) {
@@ -38,10 +36,10 @@ func (w *twins) soon(seconds int64) string {
 	return time.Unix(0, w.right.now+seconds*second).UTC().Format("2006-01-02T15:04:05")
 }
 
-func (w *twins) use(units int64, do func(o *owner)) {
-	w.both(do)
-	if w.moves {
-		w.moved += units
+// use does something to the client's present bucket.
+func (w *twins) use(do func(o *owner)) {
+	if do(w.wrong); !w.moves {
+		do(w.right)
 	}
 }
 
@@ -49,7 +47,7 @@ func (w *twins) makeMistake(kind int) {
 	o := w.wrong
 	record, _ := o.view.Records().Get("c")
 	const spare = "; spare TIER spare WINDOW 1mo"
-	w.moves, w.moved, w.reserved = kind < 2, 0, 0
+	w.moves, w.reserved = kind < 2, 0
 	switch kind {
 	case 0:
 		w.mistake = o.record("spare", record.Anchor)
@@ -57,15 +55,11 @@ func (w *twins) makeMistake(kind int) {
 		w.mistake = o.apply(month + " BUCKET b" + spare)
 	case 2:
 		w.mistake = o.record("pro", "1999"+w.soon(2)[4:])
-	case 3:
-		w.mistake = o.apply("p WINDOW 1s" + spare)
-	case 4:
-		w.mistake = o.apply(month + " ZONE Asia/Tokyo" + spare)
 	}
 }
 
 func (w *twins) undo() {
-	if w.mistake != 0 && w.awaited == nil {
+	if w.mistake != 0 {
 		w.wrong.undo(w.mistake)
 		w.mistake, w.moves, w.reserved = 0, false, 0
 	}
@@ -94,8 +88,8 @@ func (w *twins) promote() {
 // steps returns what can happen. Those that the cluster refuses without a copy then do nothing.
 func (w *twins) steps() map[string]func(n int64) {
 	return map[string]func(int64){
-		"charge":  func(n int64) { w.use(n, func(o *owner) { o.charge(n) }) },
-		"pay":     func(n int64) { w.use(n, func(o *owner) { o.must(o.Accounts.Add(0, o.unpaid(n), o.now)) }) },
+		"charge":  func(n int64) { w.use(func(o *owner) { o.charge(n) }) },
+		"pay":     func(n int64) { w.use(func(o *owner) { o.must(o.Accounts.Add(0, o.unpaid(n), o.now)) }) },
 		"wait":    func(n int64) { w.both(func(o *owner) { o.wait(n%4*second + second) }) },
 		"restart": func(int64) { w.wrong.load(w.wrong.copy()) },
 		"send":    func(int64) { w.replicate() },
@@ -104,7 +98,7 @@ func (w *twins) steps() map[string]func(n int64) {
 		"return":  func(int64) { w.giveCopyBack() },
 		"reset": func(int64) {
 			w.reserved = 0
-			w.both(func(o *owner) { o.ResetPolicy(o.ask(), o.now) })
+			w.use(func(o *owner) { o.ResetPolicy(o.ask(), o.now) })
 		},
 		"settle": func(n int64) {
 			request := limit.Request{ID: w.reserved, Cost: n, End: true}
@@ -112,17 +106,17 @@ func (w *twins) steps() map[string]func(n int64) {
 				w.requests++
 				request.ID, request.End, w.reserved = w.requests, false, w.requests
 			}
-			w.use(n, func(o *owner) { o.decideBy(o.view, request) })
+			w.use(func(o *owner) { o.decideBy(o.view, request) })
 		},
 		"billing date": func(n int64) {
 			if !w.dated && w.mistake == 0 {
 				w.dated = true
-				w.both(func(o *owner) { o.record("pro", w.soon(2+n%4)) })
+				w.both(func(o *owner) { o.recordAnew(w.soon(2 + n%4)) })
 			}
 		},
 		"mistake": func(n int64) {
-			if w.mistake == 0 && len(w.wrong.before) < 8 { // older detours are pushed out
-				w.makeMistake(int(n % 5))
+			if w.mistake == 0 {
+				w.makeMistake(int(n % 3))
 			}
 			if n > 15 { // the owner restarts before it has moved its buckets to the new schedule
 				w.wrong.load(w.wrong.copy())
@@ -138,15 +132,12 @@ func (w *twins) steps() map[string]func(n int64) {
 			if w.awaited == nil {
 				w.right.restoreAll(w.backups[0], RestoreOptions{})
 				w.wrong.restoreAll(w.backups[1], RestoreOptions{})
-				w.reserved, w.slack = 0, w.slack+w.moved
+				w.reserved = 0
 			}
 		},
-		"fail": func(n int64) {
+		"fail": func(int64) {
 			if w.awaited == nil {
 				saved := append([]Record{}, w.wrong.copy()...)
-				if n%2 == 0 && !w.moves { // the owner has no time to follow the undo
-					w.undo()
-				}
 				w.gaps += 2
 				w.awaited, w.reserved = saved, 0
 				w.wrong.load(nil)
@@ -163,14 +154,14 @@ type step struct {
 }
 
 // expectRightCounts takes the steps. Whatever meets in them, the counts after the last return and undo must be
-// those of a run without mistakes and failures.
+// those of a run without mistakes and failures, and without the requests that have charged another bucket.
 func expectRightCounts(t *testing.T, failf func(format string, args ...any), taken []step, onReplica bool) {
 	t.Helper()
 	w := twins{replica: newStore(t)}
 	for _, o := range []**owner{&w.right, &w.wrong} {
 		*o = newUncheckedOwner(t, month+"; spare TIER spare WINDOW 1mo")
 	}
-	w.replica.KeepCounts(func() *policy.View { return w.wrong.view })
+	w.replica.UsePolicies(func() *policy.View { return w.wrong.view })
 	steps := w.steps()
 	for _, s := range append(slices.Clone(taken), step{name: "return"}, step{name: "undo"}) {
 		steps[s.name](s.n)
@@ -183,8 +174,8 @@ func expectRightCounts(t *testing.T, failf func(format string, args ...any), tak
 		"current":  func(o *owner) int64 { return 1000 - o.charge(0).Remaining },
 		"previous": func(o *owner) int64 { return o.lastWindow().Used },
 	} {
-		if got, want := read(w.wrong), read(w.right); got < want || got > want+w.slack {
-			failf("the %s window has %d units, want %d, or up to %d more", name, got, want, w.slack)
+		if got, want := read(w.wrong), read(w.right); got != want {
+			failf("the %s window has %d units, want %d", name, got, want)
 		}
 	}
 }
@@ -199,14 +190,13 @@ func TestRandomStepsLeaveTheRightCounts(t *testing.T) {
 
 // The random test seldom draws these.
 func TestRareStepsLeaveTheRightCounts(t *testing.T) {
-	date, charge, wait, undoAndFail := step{"billing date", 1}, step{"charge", 5}, step{"wait", 3}, step{"fail", 2}
-	bucket, short, zone := step{"mistake", 1}, step{"mistake", 3}, step{"mistake", 4}
+	date, charge, wait, fail := step{"billing date", 1}, step{"charge", 5}, step{"wait", 3}, step{"fail", 1}
+	bucket := step{"mistake", 1}
 	for name, steps := range map[string][]step{
-		"a replica forgets a window that was reset":    {charge, date, bucket, {"reset", 1}, {"send", 1}, wait, charge},
-		"a store that has just started knows the date": {date, charge, {"send", 1}, wait, short, {"promote", 1}},
-		"a kept count returns during another mistake":  {charge, short, undoAndFail, bucket},
-		"the date passes after a mistake was missed":   {date, charge, {"mistake", 18}, wait, wait},
-		"an undone window returns during a mistake":    {date, wait, charge, zone, undoAndFail, bucket},
+		"a replica forgets a window that was reset":    {charge, date, {"reset", 1}, {"send", 1}, wait, charge},
+		"a store that has just started knows the date": {date, charge, {"send", 1}, wait, bucket, {"promote", 1}},
+		"the date passes after a mistake was missed":   {date, charge, {"mistake", 17}, wait, wait},
+		"an ended window returns to an unused bucket":  {charge, fail, date, wait, charge, bucket},
 	} {
 		t.Run(name, func(t *testing.T) { expectRightCounts(t, t.Fatalf, steps, true) })
 	}

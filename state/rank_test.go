@@ -144,25 +144,6 @@ func TestAllEntriesOfACustomerOutlastAFlood(t *testing.T) {
 			t.Errorf("%d replicas were lost", s.lost())
 		}
 	})
-	t.Run("kept counts", func(t *testing.T) {
-		s := newShop(t, clients, 64<<10)
-		s.eachUses()
-		s.flood("years")
-		id := s.apply("month WINDOW 1s; year SCOPE y WINDOW 1y LIMIT 1")
-		s.wait(minute)
-		for _, name := range s.customers {
-			s.must(s.use(s.bucket("month", name, ""), 1))
-		}
-		s.flood("years")
-		s.undo(id)
-		s.wait(second)
-		for i, name := range s.customers {
-			a := s.bucket("month", name, "")
-			if info, _ := s.InspectPolicy(a.Slot, a.Key, s.now); info.Remaining != 989-int64(i) {
-				t.Fatalf("%s has %+v after the undo", name, info)
-			}
-		}
-	})
 }
 
 // The client's slot has no copy. Its count returns after a reset, or after further units.
@@ -251,7 +232,7 @@ func TestCustomersOutlastAStartWithTooManyKeys(t *testing.T) {
 		floods()["years"](s, i)
 	}
 	started, known := newStore(t, maxMemory(64<<10)), new(policy.View)
-	started.KeepCounts(func() *policy.View { return known })
+	started.UsePolicies(func() *policy.View { return known })
 	for slot := range uint16(Slots) {
 		s.Records(slot, s.now, func(_ int64, records []Record) { started.Install(slot, records, s.now, 0) })
 	}

@@ -35,7 +35,7 @@ func (sc *Schedules) Follow(view *policy.View, now int64) {
 			sl := &sc.store.slots[slot]
 			sl.walkAll(slice.Check, func(_ uint64, e *entry) {
 				// If a replica's bucket has other windows without a change here, its owner knows newer policies.
-				if !sl.replica || changesWindows(last.view, view, e) {
+				if !sl.replica || changesWindows(last.view, view, e, now) {
 					sc.reschedule(sl, e, seen, now)
 				}
 			})
@@ -51,12 +51,12 @@ func (sc *Schedules) Follow(view *policy.View, now int64) {
 }
 
 // changesWindows reports whether e is the bucket of a policy that has other windows in next than in last.
-func changesWindows(last, next *policy.View, e *entry) bool {
+func changesWindows(last, next *policy.View, e *entry, now int64) bool {
 	if e.kind() != bucketKind {
 		return false
 	}
-	before, _, _ := last.Schedule(e.key())
-	after, _, _ := next.Schedule(e.key())
+	before, _, _ := last.Schedule(e.key(), now)
+	after, _, _ := next.Schedule(e.key(), now)
 	return !limit.SameWindows(before, after)
 }
 
@@ -66,8 +66,17 @@ func (sc *Schedules) reschedule(sl *slot, e *entry, seen seenView, now int64) {
 	if e.kind() != bucketKind || sc.specs.at(e.bits).Algorithm != limit.FixedWindow || seen.at != 0 && e.charged(now) >= seen.at {
 		return
 	}
-	if spec, _, ok := seen.view.Schedule(e.key()); ok && limit.Reschedules(*sc.specs.at(e.bits), spec) && !sc.specs.nearlyFull() {
+	if spec, _, ok := seen.view.Schedule(e.key(), now); ok && limit.Reschedules(*sc.specs.at(e.bits), spec) && !sc.specs.nearlyFull() {
 		sc.store.Accounts.edit(new(sc.store.locateEntry(sl, e)), now, func(a *loaded) { a.Reschedule(spec) })
+	}
+}
+
+// followBeforeWait moves a bucket to its client's present date while the next one waits. If it has been idle since
+// before its record, it would miss that date. Its slot must be locked.
+func (sc *Schedules) followBeforeWait(at *address, now int64) {
+	view := sc.store.view()
+	if e := at.slot.find(at); e != nil && view.DateWaits(at.key, now) {
+		sc.reschedule(at.slot, e, seenView{view: view}, now)
 	}
 }
 
@@ -85,10 +94,33 @@ func (sc *Schedules) since(sl *slot, e *entry, stored, spec *limit.Spec, now int
 
 // of returns what view, the node's policies, says about the windows of the bucket with a key.
 func (sc *Schedules) of(view *policy.View, key []byte, now int64) (schedule account.Schedule) {
-	schedule.Spec, schedule.Since = view.ScheduleSince(key, now)
+	schedule.Spec, schedule.Since, _ = view.Schedule(key, now)
+	if schedule.Since != 0 {
+		schedule.Former, schedule.FormerSince, _ = view.Schedule(key, schedule.Since-1)
+	}
 	if seen := sc.seen.Load(); seen != nil {
 		schedule.SeenAt = seen.at
-		schedule.Seen, schedule.SeenSince, _ = seen.view.Schedule(key)
+		schedule.Seen, schedule.SeenSince, _ = seen.view.Schedule(key, now)
 	}
 	return schedule
+}
+
+// useOwnWindows makes a charge follow the windows that its quota has in view, this node's policies. Those of the
+// sender may be older or newer, and its clock may be on the other side of a billing date. e is the bucket's entry, or nil.
+func (s *Store) useOwnWindows(q *decideArgs, e *entry, view *policy.View) {
+	hasSameWindows := e != nil && limit.SameWindows(*s.specs.at(e.bits), q.spec)
+	if hasSameWindows || !q.req.Charges() {
+		return
+	}
+	own, _, ok := view.Schedule(q.key, q.now)
+	if !ok || !policy.IsQuota(own) || limit.SameWindows(own, q.spec) || own.Algorithm.Check(q.req) != nil {
+		return
+	}
+	// A shared or granted bucket has a limit of its own.
+	if own.Algorithm == limit.FixedWindow && own.Window == q.spec.Window {
+		own.Limit, own.Burst = q.spec.Limit, q.spec.Limit+q.spec.Overage()
+	} else if e != nil && limit.SameWindows(own, *s.specs.at(e.bits)) {
+		own = *s.specs.at(e.bits)
+	}
+	q.spec = own
 }

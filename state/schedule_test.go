@@ -156,7 +156,7 @@ func TestFollowSchedules(t *testing.T) {
 			q.anchorClient("2027-01-10T12:00", january(6))
 			q.follow(january(15))
 			backedUp := q.view
-			q.s.KeepCounts(func() *policy.View { return backedUp })
+			q.s.UsePolicies(func() *policy.View { return backedUp })
 			q.view = q.view.WithRecords(nil)
 			q.anchorClient("2027-01-10T12:00", january(15)) // a restore writes the record anew
 			q.restore(new(policy.View), january(15))

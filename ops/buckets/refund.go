@@ -77,8 +77,7 @@ func (r *Refund) Safeguard() func(done func(error)) {
 	if r.stored != nil {
 		before.Spec, before.Unknown = r.stored.Info.Spec, !r.stored.Found
 	}
-	mayHaveChanged := r.Returned > 0 || before.Detoured
-	if !mayHaveChanged || !before.IsQuota() {
+	if r.Returned == 0 || !before.IsQuota() {
 		return nil
 	}
 	return r.safeguard.of([]uint16{r.Ref.Slot}, "the refund was made, but a failure could still undo it; do not repeat it")

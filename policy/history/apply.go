@@ -15,8 +15,9 @@ import (
 
 // Apply returns s with the new values of edits, which get the given version. It fails if s lacks one of their
 // old values, or would become invalid. Every node calls it for an undo, so the result depends only on its arguments.
-func (s State) Apply(edits []Edit, version uint64, now int64) (State, error) {
-	w := writes{state: s, now: now, domains: map[string]*envoyconfig.Domain{}}
+// waits is Plan.Waits.
+func (s State) Apply(edits []Edit, waits map[string]int64, version uint64, now int64) (State, error) {
+	w := writes{state: s, now: now, waits: waits, domains: map[string]*envoyconfig.Domain{}}
 	seen := make(map[Key]bool, len(edits))
 	for _, e := range edits {
 		before, after := e.Values()
@@ -47,6 +48,7 @@ func (s State) Apply(edits []Edit, version uint64, now int64) (State, error) {
 type writes struct {
 	state State
 	now   int64
+	waits map[string]int64
 
 	policies []policy.Change
 	domains  map[string]*envoyconfig.Domain // nil deletes one
@@ -133,15 +135,8 @@ func (w *writes) addRecord(name string, v Value) error {
 		w.releases = append(w.releases, policy.RecordChange{Name: name, Delete: true})
 		return nil
 	}
-	c := policy.RecordChange{
-		Name: name, Replace: true, Tier: new(v.text(tierWord)), Anchor: new(v.text(anchorWord)),
-		Attrs: map[string]string{},
-	}
-	for _, f := range v {
-		if attr, ok := strings.CutPrefix(f.Word, attrPrefix); ok {
-			c.Attrs[attr] = v.text(f.Word)
-		}
-	}
+	c := v.recordChange(name)
+	c.Until = w.waits[name]
 	for _, text := range v.field(keyWord).Texts {
 		key, err := policy.ParseKeyHash(text)
 		if err != nil {
@@ -154,6 +149,20 @@ func (w *writes) addRecord(name string, v Value) error {
 	}
 	w.records = append(w.records, c)
 	return nil
+}
+
+// recordChange returns the change that gives a record the value v, apart from its API keys.
+func (v Value) recordChange(name string) policy.RecordChange {
+	c := policy.RecordChange{
+		Name: name, Replace: true, Tier: new(v.text(tierWord)), Anchor: new(v.text(anchorWord)),
+		Attrs: map[string]string{},
+	}
+	for _, f := range v {
+		if attr, ok := strings.CutPrefix(f.Word, attrPrefix); ok {
+			c.Attrs[attr] = v.text(f.Word)
+		}
+	}
+	return c
 }
 
 func (w *writes) newRecords(version uint64) (*policy.Records, error) {

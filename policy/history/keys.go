@@ -60,7 +60,7 @@ func (p *Plan) dropKeys(s State, r *reversal, byKey map[Key]*reversal, revoked f
 func (c Change) revokedLater() map[string]uint64 {
 	revoked, undone := map[string]uint64{}, map[uint64]bool{}
 	for later := range c.later() {
-		switch of := later.undoes(); {
+		switch of := later.Undoes(); {
 		case undone[later.ID]:
 		case of > c.ID:
 			undone[of] = true
@@ -85,7 +85,7 @@ func (c Change) revokedLater() map[string]uint64 {
 
 // noteRevoked remembers the keys that edits revoke. Those of an undo do not count, so an undone import can be made again.
 func (l *Log) noteRevoked(id uint64, o Origin, edits []Edit) {
-	if o.undoes() != 0 {
+	if o.Undoes() != 0 {
 		return
 	}
 	l.Revoked.Detach()

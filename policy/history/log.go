@@ -360,8 +360,8 @@ func (o Origin) AsUndoOf(id uint64) Origin {
 	return o
 }
 
-// undoes returns the ID of the change that o has undone, or 0.
-func (o Origin) undoes() (id uint64) {
+// Undoes returns the ID of the change that o has undone, or 0.
+func (o Origin) Undoes() (id uint64) {
 	_, _ = fmt.Sscanf(o.Action, undoAction, &id) // it fails for any other action
 	return id
 }
@@ -372,8 +372,6 @@ type Erased struct {
 	Bucket string // as it is shown, so without an API key
 	Client string // what a key pattern must match; empty if the bucket has no client
 	Units  int64  // the used units; -1 if they are not known
-	// Partial says that an undo or a failed node might have brought more units back.
+	// Partial says that a failed node might have brought more units back.
 	Partial bool
-	// Detoured says that the bucket stands for a quota, whatever its policy is now.
-	Detoured bool
 }

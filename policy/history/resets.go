@@ -28,7 +28,7 @@ func (r *Resets) Note(origin Origin, buckets []Erased, policies *policy.View) {
 		if b.Units == 0 && !b.Partial {
 			continue
 		}
-		if b.Detoured || isQuota(policies.Get(b.Policy)) || slices.ContainsFunc(policies.Sharing(b.Policy), isQuota) {
+		if isQuota(policies.Get(b.Policy)) || slices.ContainsFunc(policies.Sharing(b.Policy), isQuota) {
 			p.class = quotaResets
 		}
 		v := Value{}.with(bucketWord, b.Bucket)

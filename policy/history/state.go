@@ -150,8 +150,8 @@ type Store interface {
 	View() *View
 	// Latest calls done with a view that includes every write that has finished, and this node's resets.
 	Latest(done func(*View, error))
-	// Undo applies the edits of the Plan for the change of, all or none. id is that of the new change.
-	Undo(origin Origin, of uint64, edits []Edit, done func(id uint64, err error))
+	// Undo applies the Plan for the change of, all or none. id is that of the new change.
+	Undo(origin Origin, of uint64, plan *Plan, done func(id uint64, err error))
 	// Forget calls Log.Forget on every member.
 	Forget(id uint64, done func(error))
 }

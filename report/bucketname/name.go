@@ -138,16 +138,11 @@ type State struct {
 	Shadow    bool // the bucket belongs to a domain's rule in shadow mode
 	Unknown   bool // the bucket's owner did not answer, so Decision is not valid
 	Presumed  bool // a bucket with a label is not stored, but counts as emptied because its slot has lost data
-
-	// With one of these, the bucket may stand for units that Used lacks.
-	Detoured bool // a quota is on a detour to it, so an undo may bring a count back; see policy.Detour
-	Awaited  bool // its slot has no copy, so failed nodes may bring a count back
+	Awaited   bool // its slot has no copy, so failed nodes may bring back units that Used lacks
 }
 
-// Partial reports whether a reset may erase more units than s.Used, even if the bucket looks full.
-func (s *State) Partial() bool { return s.Detoured || s.Awaited }
-
-// IsQuota reports whether the bucket has a window of a day or more, had one before a recent change, or may have one.
+// IsQuota reports whether the bucket has a window of a day or more, or may have one.
 func (s *State) IsQuota() bool {
-	return policy.IsQuota(s.Spec) || s.Detoured || s.Spec.Window == 0 && (s.Unknown || s.Awaited)
+	mayBeQuota := s.Spec.Window == 0 && (s.Unknown || s.Awaited)
+	return policy.IsQuota(s.Spec) || mayBeQuota
 }

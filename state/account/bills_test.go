@@ -151,11 +151,11 @@ func TestBills(t *testing.T) {
 		"a downgrade and a mistake": {func(o *owner) {
 			o.plan("scale")
 			o.plan("pro")
-			id := o.apply("pro WINDOW 1m BUCKET m LIMIT 9000")
+			id := o.apply("pro WINDOW 1m BUCKET other LIMIT 9000")
 			o.charge(7)
 			o.undo(id)
 			o.follow()
-		}, "pro: 1207 of 1000, 7 over, overage 500"},
+		}, "pro: 1200 of 1000, 0 over, overage 500"},
 		"a downgrade and a backup from before": {func(o *owner) {
 			o.plan("scale")
 			backup := o.backUp()
@@ -239,7 +239,7 @@ func TestBillFollowsThePolicyOfTheCharge(t *testing.T) {
 		},
 		"a mistake": func(o *owner) {
 			o.charge(1200)
-			o.undo(o.apply("pro TIER pro WINDOW 1h BUCKET m"))
+			o.undo(o.apply("pro TIER pro WINDOW 1h BUCKET other"))
 		},
 		"a sender that knows the policy first": func(o *owner) {
 			o.apply(anyone + strings.TrimSuffix(team, ";"))
@@ -434,7 +434,7 @@ func TestGrantThatTheOwnerLearnsLateCountsOnce(t *testing.T) {
 	}
 }
 
-func TestGrantThatAMistakeEndsCountsOnce(t *testing.T) {
+func TestGrantOutlastsAWrongDate(t *testing.T) {
 	o := newOwner(t, threePlans)
 	o.grant(50)
 	o.charge(1200)

@@ -18,9 +18,9 @@ const heldFor = 7 * policy.QuotaWindow
 // calendar. It is less than any difference between time zones.
 const maxDrift = 600 * 1_000_000_000
 
-// keepsPrevious reports whether c, which may be nil, is the bucket or the kept count of a quota with fixed windows.
+// keepsPrevious reports whether c, which may be nil, is the bucket of a quota with fixed windows.
 func (c *Count) keepsPrevious() bool {
-	return c != nil && c.Role.CountsPolicy() && policy.KeepsPrevious(c.Spec)
+	return c != nil && c.Role == OfPolicy && policy.KeepsPrevious(c.Spec)
 }
 
 // AsClosed returns c as a closed window. It returns nil unless c's window has ended, and is still kept.

@@ -28,10 +28,10 @@ func Example() {
 
 	gaps := account.Gaps{Versions: []uint64{newVersion}, Since: now}
 	a := account.New(account.Facts{Now: now, Gaps: gaps}, []byte("key"), account.Plain)
-	a.Own().Current = units(70)
+	a.Current = units(70)
 
 	show := func(event string) {
-		c := a.Own().Current
+		c := a.Current
 		used, base := limit.Used(spec, &c.Bucket, now), limit.Used(spec, &c.Bases[0].Bucket, now)
 		fmt.Printf("%s: %d used, %d of them before the takeover\n", event, used, base)
 	}

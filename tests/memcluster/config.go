@@ -45,7 +45,7 @@ func NewConfig(store *state.Store, policies *Policies, ownership decide.Ownershi
 // Build connects the parts as package node does. Unless Commands.Ops has an Activity, reports cover only this node.
 func (c Config) Build() (*decide.Engine, *buckets.Service, *commands.Dispatcher) {
 	c.Config.Policies = c.Policies
-	c.Store.KeepCounts(c.Policies.View)
+	c.Store.UsePolicies(c.Policies.View)
 	engine := decide.New(c.Config)
 	service := buckets.New(engine, nil)
 	core := c.Commands.Ops

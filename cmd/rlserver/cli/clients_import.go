@@ -167,7 +167,7 @@ func effectsOfImport(plan *recordfile.Plan) (effects []string) {
 	add("revokes", plan.Harm.RevokedKeys, "API key")
 	add("moves", plan.Harm.MovedDates, "billing date")
 	if plan.Harm.MovedDates > 0 {
-		effects[len(effects)-1] += display.ShortWindow
+		effects[len(effects)-1] += " at the end of the current window" + display.ShortWindow
 	}
 	add("removes the tier of", plan.Harm.LostTiers, "client")
 	return effects

@@ -121,10 +121,10 @@ func printEdits(w io.Writer, list adminapi.EditList) {
 
 const undoHelp = `It shows what it will do, asks on a terminal, and makes the reverse of a change
 from rlserver history, all or none. That is a new change, which can be undone
-too. Within 24 hours, the counts of quotas and the billing dates also return.
+too. It restores only the configuration: used units stay where they were charged.
 It refuses if something has changed again since, or cannot be restored, and says
-what --force would do. While slots have no copy, an undo that moves counts needs
---incomplete. The default --timeout is 1m.
+what --force would do. While slots have no copy, an undo that changes windows
+needs --incomplete. The default --timeout is 1m.
 
 Examples:
   rlserver undo 17 --dry-run

@@ -58,6 +58,15 @@ func SameDates(months int, anchor, other string) bool {
 	return apart%months == 0 && a.AddDate(0, apart, 0).Equal(b)
 }
 
+// HasMonths reports whether c, which may be nil, has windows of whole months.
+func HasMonths(c *limit.Calendar) bool {
+	if c == nil {
+		return false
+	}
+	period, _ := ParsePeriod(c.Text[:strings.IndexByte(c.Text, ' ')])
+	return period.Months != 0
+}
+
 // WithAnchor returns the calendar with the period and zone of c, and with anchor, a result of FormatAnchor.
 // For any other anchor it returns c.
 func WithAnchor(c *limit.Calendar, anchor []byte) *limit.Calendar {
