@@ -33,7 +33,8 @@ func (c *Core) Backup(
 		return nil, err
 	}
 	return func(w io.Writer) string {
-		file := backup.NewWriter(w, backup.Header{Written: c.Now(), Node: node})
+		now := c.Now()
+		file := backup.NewWriter(w, backup.Header{Written: now, Node: node, WaitingDates: backup.HasWaitingDates(view, now)})
 		file.Replicated(view, domains)
 		err := exact.backups().Read(ctx, file.Buckets)
 		if err == nil {
@@ -175,7 +176,7 @@ func (x *restorer) restore(ctx context.Context, c *backup.Contents) error {
 	domains := plan.Domains(set, c.Domains)
 	revoked, _ := x.dropRevokedKeys(c.Clients)
 	x.report.Notes = append(x.report.Notes, revoked...)
-	clients := plan.Clients(view.Records(), c.Clients)
+	clients := c.WithFormerDates(plan.Clients(view.Records(), c.Clients), view.Records(), plan.Now)
 	grants := plan.Grants(view.Records(), c.Grants)
 	switch {
 	case x.options.DryRun:

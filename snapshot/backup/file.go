@@ -21,7 +21,11 @@ import (
 // Magic is how every backup begins. The format's version follows in one byte.
 const Magic = "RLBACKUP"
 
-const version = 1
+// A file has the second version only if it needs that, so that release 0.8.0 can read all others.
+const (
+	firstVersion = 1
+	datesVersion = 2 // see Header.WaitingDates
+)
 
 // MediaType is the Content-Type of a backup.
 const MediaType = "application/vnd.rlserver.backup"
@@ -53,6 +57,8 @@ const (
 type Header struct {
 	Written int64 // when it began, in Unix nanoseconds
 	Node    string
+
+	WaitingDates bool // some records have a billing date that does not apply yet at Written
 }
 
 // Part is a list of items of one kind. It can be restored without the parts that follow it.
@@ -66,6 +72,7 @@ func (p *Part) add(item []byte) { p.items = wire.AppendBytes(p.items, item) }
 // Writer writes a backup. It holds one part in memory. After an error, it writes nothing more, and its
 // methods return that error.
 type Writer struct {
+	begun int64 // Header.Written
 	w     io.Writer
 	sum   hash.Hash // of everything written
 	open  Part
@@ -75,7 +82,11 @@ type Writer struct {
 
 // NewWriter writes the beginning of a backup to w.
 func NewWriter(w io.Writer, h Header) *Writer {
-	b := &Writer{w: w, sum: sha256.New()}
+	b := &Writer{begun: h.Written, w: w, sum: sha256.New()}
+	version := byte(firstVersion)
+	if h.WaitingDates {
+		version = datesVersion
+	}
 	b.write(append([]byte(Magic), version))
 	b.Part(Part{kindHeader, wire.AppendBytes(binary.AppendVarint(nil, h.Written), h.Node)})
 	return b
@@ -148,15 +159,16 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, ErrNotBackup
 	case err != nil:
 		return nil, err
-	case start[len(Magic)] != version:
-		return nil, fmt.Errorf("the backup has format %d, and this release reads format %d", start[len(Magic)], version)
+	case start[len(Magic)] != firstVersion && start[len(Magic)] != datesVersion:
+		return nil, fmt.Errorf("the backup has format %d, and this release reads 1 to %d", start[len(Magic)], datesVersion)
 	}
+	waitingDates := b.buf.Bytes()[len(Magic)] == datesVersion
 	p, err := b.part()
 	if err != nil {
 		return nil, err
 	}
 	fields := wire.NewReader(p.items)
-	b.Header = Header{Written: fields.Varint(), Node: string(fields.Bytes())}
+	b.Header = Header{Written: fields.Varint(), Node: string(fields.Bytes()), WaitingDates: waitingDates}
 	if p.Kind != kindHeader || fields.Err() != nil {
 		return nil, errors.New("the backup has an invalid header")
 	}

@@ -83,7 +83,7 @@ func describe(file []byte) (lines []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	lines = []string{fmt.Sprint(r.Header)}
+	lines = []string{fmt.Sprint(r.Header.Written, " ", r.Header.Node)}
 	err = r.Each(func(p Part) error {
 		c, err := p.Decode()
 		if err != nil {
@@ -117,7 +117,7 @@ func TestFormat1(t *testing.T) {
 		must(0, os.WriteFile(golden, sample(), 0o600))
 	}
 	want := []string{
-		"{1800000000000000000 n1}",
+		"1800000000000000000 n1",
 		"+ monthly  LIMIT 9 WINDOW 1mo ALGO fixed-window",
 		"domain: edge # all\n",
 		"acme pro 2026-01-31 map[region:eu] [2bb80d53]",
@@ -127,6 +127,37 @@ func TestFormat1(t *testing.T) {
 	for _, file := range [][]byte{must(os.ReadFile(golden)), sample()} {
 		if diff := cmp.Diff(want, must(describe(file))); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
+		}
+	}
+}
+
+// A date that waits goes on waiting after a restore, until its time has come.
+func TestFormat2(t *testing.T) {
+	const golden = "testdata/format-2.backup"
+	view := (&policy.View{}).WithRecords(recordsOf(
+		policy.RecordChange{Name: "acme", Anchor: new("2026-01-31")},
+		policy.RecordChange{Name: "acme", Anchor: new("2026-01-10"), Until: now + hour}))
+	var written bytes.Buffer
+	w := NewWriter(&written, Header{Written: now, WaitingDates: HasWaitingDates(view, now)})
+	w.Replicated(view, nil)
+	must(0, w.End())
+	if *rewrite {
+		must(0, os.WriteFile(golden, written.Bytes(), 0o600))
+	}
+	for _, file := range [][]byte{must(os.ReadFile(golden)), written.Bytes()} {
+		r := must(NewReader(bytes.NewReader(file)))
+		var got []string
+		must(0, r.Each(func(p Part) error {
+			c := must(p.Decode())
+			for _, restored := range []int64{now, now + hour} {
+				record, _ := recordsOf(c.WithFormerDates(c.Clients, nil, restored)...).Get("acme")
+				got = append(got, fmt.Sprint(record.Anchor, " after ", record.Former, " at ", record.Until))
+			}
+			return nil
+		}))
+		want := []string{"2026-01-10 after 2026-01-31 at 1800003600000000000", "2026-01-10 after  at 0"}
+		if diff := cmp.Diff(want, got); diff != "" || file[len(Magic)] != 2 {
+			t.Errorf("format %d (-want +got):\n%s", file[len(Magic)], diff)
 		}
 	}
 }
@@ -158,7 +189,7 @@ func TestReadErrors(t *testing.T) {
 	for want, file := range map[string][]byte{
 		"it is not a backup":          []byte("policies: []\n"),
 		"stops after 0 bytes":         nil,
-		"has format 2, and this":      []byte(Magic + "\x02"),
+		"has format 3, and this":      []byte(Magic + "\x03"),
 		"other data follows its end":  append(sample(), '\n'),
 		"could not finish the backup": with(func(w *Writer) { w.Fail(errors.New("slot 5")) }),
 		"unknown kind 99":             item(99, "x"),

@@ -44,7 +44,7 @@ func (w *Writer) Replicated(view *policy.View, domains *envoyconfig.Set) {
 	var item []byte
 	for record := range view.Records().From("") {
 		item = recordjson.AppendRecord(append(item[:0], '{'), "name", &record)
-		w.add(KindClients, append(item, '}'))
+		w.add(KindClients, appendFormerDate(append(item, '}'), &record, w.begun))
 	}
 	for g := range view.Records().AllGrants() {
 		item, _ = json.Marshal(grant(g)) // strings and integers cannot fail
@@ -80,6 +80,8 @@ type Contents struct {
 	Chunks  [][]byte // they point into the part
 	Buckets int64    // in all chunks
 	Percent int      // of all slots, up to that of the last bucket
+
+	formerDates map[string]formerDate // by client
 }
 
 // Decode decodes and checks all items of p.
@@ -131,11 +133,12 @@ func (c *Contents) addDomain(item []byte) error {
 }
 
 func (c *Contents) addClient(item []byte) error {
+	item, former, _ := bytes.Cut(item, []byte("\n"))
 	r := recordjson.NewReader(item)
 	change, err := r.Change()
 	change.Replace = true // which also makes Check refuse a deletion
 	c.Clients = append(c.Clients, change)
-	return cmp.Or(err, r.End(), change.Check())
+	return cmp.Or(err, r.End(), change.Check(), c.addFormerDate(change.Name, former))
 }
 
 func (c *Contents) addGrant(item []byte) error {
