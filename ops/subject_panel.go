@@ -134,7 +134,7 @@ func (q *inquiry) newResetOffers(ctx context.Context, confirm bool) (offers Rese
 	return offers
 }
 
-// partialQuotas returns the quotas that look full, although an undo or a failed node may bring units back.
+// partialQuotas returns the quotas that look full, although a failed node may bring units back.
 func (q *inquiry) partialQuotas(ctx context.Context) []foundRow {
 	full := filter(q.rows, func(r *foundRow) bool { return r.isQuota() && !r.shared && !r.used() && !r.Unknown })
 	read, _ := q.readAgain(ctx, full) // it fails only for a used row

@@ -38,7 +38,7 @@ func (s *Service) refund(ctx context.Context, bucket owner.Bucket, units int64) 
 	if units < 1 || units > limit.MaxUnits {
 		return nil, decide.Errorf(decide.ErrInvalid, "units must be between 1 and %d, got %d", int64(limit.MaxUnits), units)
 	}
-	r := s.NewRefund(bucket, units, s.cfg.Clock())
+	r := s.NewRefund(bucket, units)
 	if err := s.engine.Ask(ctx, r.Operations...); err != nil {
 		return nil, err
 	}
@@ -59,8 +59,8 @@ type Refund struct {
 }
 
 // NewRefund returns the refund of a valid number of units.
-func (s *Service) NewRefund(bucket owner.Bucket, units, now int64) *Refund {
-	r := &Refund{Refund: owner.Refund{Bucket: bucket, Units: units}, state: s.stateOf(&bucket, now), safeguard: s.beginSafeguard()}
+func (s *Service) NewRefund(bucket owner.Bucket, units int64) *Refund {
+	r := &Refund{Refund: owner.Refund{Bucket: bucket, Units: units}, state: s.stateOf(&bucket), safeguard: s.beginSafeguard()}
 	r.state.Spec = bucket.Ref.Spec
 	if r.safeguard != nil && bucket.Ref.Spec.Limit == 0 {
 		r.stored = &owner.Inspect{Bucket: bucket}

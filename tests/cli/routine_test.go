@@ -177,11 +177,6 @@ func TestResetLeavesQuotas(t *testing.T) {
 		expectInReply(t, n, "RL.RESET acme POLICY *", ":0")
 		expectInReply(t, n, "RL.RESET acme POLICY * TIER pro ENDPOINT /export", ":0")
 
-		// The reset of a former quota would erase the count that an undo brings back.
-		n.Do(t, "RL.POLICY.SET day ENDPOINT /export LIMIT 10 WINDOW 1h SCOPE d")
-		replicate()
-		expectInReply(t, n, "RL.RESET acme POLICY *", ":0")
-
 		expectOutput(t, n, "reset acme --policy month", 0, "10 of 10 units were used")
 		expectOutput(t, n, "reset --bucket acme", 0, "10 of 10 units were used")
 		expectInReply(t, n, "RL.RESET acme POLICY day", ":1")

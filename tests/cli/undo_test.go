@@ -2,7 +2,6 @@ package cli_test
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,7 +14,7 @@ import (
 const shopCustomers = 1000
 
 // Simulated time starts on 2000-01-01, and a mistake lasts from 00:01 to 00:03. So the billing date of a
-// client without an anchor passes during it. Two plans share a bucket, and the third has its own.
+// client without an anchor would pass during it. Two plans share a bucket, and the third has its own.
 const shopPolicies = `x-month: &month {window: 1mo, algo: fixed-window, anchor: "2000-01-01T00:02"}
 policies:
   - {<<: *month, name: free, bucket: monthly, limit: 1000}
@@ -23,8 +22,8 @@ policies:
   - {<<: *month, name: team, bucket: team, tier: team, limit: 9000}
 `
 
-// billingDate is the anchor of a customer. For one in 29, it passes during the mistake.
-func billingDate(i int) string { return fmt.Sprintf("1999-12-%02dT00:02:30", 1+i%29) }
+// billingDate is the anchor of a customer. For one in 29, it passes in the first minute of the mistake.
+func billingDate(i int) string { return fmt.Sprintf("1999-12-%02dT00:01:55", 1+i%29) }
 
 func customerFile(t *testing.T, customers int, anchor func(i int) string) string {
 	t.Helper()
@@ -83,8 +82,7 @@ func (s *shop) accounts() (all []string) {
 	for _, bucket := range []string{"monthly", "team"} {
 		all = append(all, fmt.Sprint(bucket, " lines: ", strings.Count(s.run("usage", bucket), "\n")))
 		previous := s.run("usage", bucket, "--previous", "--format", "csv")
-		withoutLimits := regexp.MustCompile(`,\d000,`).ReplaceAllString(previous, ",") // a kept count knows no plan
-		all = append(all, strings.Join(slices.Sorted(strings.Lines(withoutLimits)), ""))
+		all = append(all, strings.Join(slices.Sorted(strings.Lines(previous)), ""))
 	}
 	c := harness.Dial(s.t, s.nodes[1].Addr, nil)
 	for i := range shopCustomers {
@@ -132,16 +130,8 @@ func runShop(t *testing.T, mistake, meanwhile func(*shop)) (accounts []string) {
 	return accounts
 }
 
-func minuteForMonth(s *shop) {
-	s.run("policies", "apply", servertest.WriteFile(s.t, "typo.yaml", strings.ReplaceAll(shopPolicies, "1mo", "1m")))
-}
-
 func emptyAnchors(s *shop) {
 	s.run("clients", "import", customerFile(s.t, shopCustomers, func(int) string { return "" }))
-}
-
-func deletedRecords(s *shop) {
-	s.run("clients", "import", "--replace", customerFile(s.t, 2, billingDate))
 }
 
 // restartAndCrash makes slots move by handovers, and then by a takeover.
@@ -155,19 +145,16 @@ func restartAndCrash(s *shop) {
 	s.nodes[2].Start(s.t).ExpectReady(s.t)
 }
 
-func TestUndoRestoresUsageAndBillingDates(t *testing.T) {
+func TestUndoneBillingDatesChangeNoWindow(t *testing.T) {
 	servertest.Long(t)
 	want := runShop(t, nil, nil)
 	for name, test := range map[string]struct{ mistake, meanwhile func(*shop) }{
-		"1m for 1mo":                      {minuteForMonth, nil},
-		"empty anchors":                   {emptyAnchors, nil},
-		"import --replace":                {deletedRecords, nil},
-		"1m for 1mo, with failures":       {minuteForMonth, restartAndCrash},
-		"import --replace, with failures": {deletedRecords, restartAndCrash},
+		"empty anchors":                {emptyAnchors, nil},
+		"empty anchors, with failures": {emptyAnchors, restartAndCrash},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if test.meanwhile == nil {
-				servertest.BeforeRelease(t) // the cases with failures, and TestRandomFaults, make the same mistakes
+				servertest.BeforeRelease(t) // the case with failures, and TestRandomFaults, make the same mistake
 			}
 			var wrong []string
 			for i, got := range runShop(t, test.mistake, test.meanwhile) {

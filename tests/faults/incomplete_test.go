@@ -130,18 +130,17 @@ func TestTakeoverDuringCommands(t *testing.T) {
 	}
 }
 
-func TestUndoOfCountsIsRefusedWhileSlotsHaveNoCopy(t *testing.T) {
+func TestUndoOfWindowsIsRefusedWhileSlotsHaveNoCopy(t *testing.T) {
 	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {
 		s := newTestClusterOf(t, 5, nil)
 		q := s.newQuotas(t, 300, loosely)
-		q.useAll(s.Nodes[0], 50)
-		s.Nodes[0].Do(t, "RL.POLICY.SET quota LIMIT 100 WINDOW 1mo ALGO fixed-window BUCKET wrong "+loosely) // change 2
-		s.Nodes[0].Do(t, "RL.POLICY.SET login TIER login LIMIT 1 WINDOW 1s")                                 // change 3
+		s.Nodes[0].Do(t, "RL.POLICY.SET quota LIMIT 1000 WINDOW 1mo ALGO fixed-window ZONE Asia/Tokyo "+loosely) // change 2
+		s.Nodes[0].Do(t, "RL.POLICY.SET login TIER login LIMIT 1 WINDOW 1s")                                     // change 3
 		s.Nodes[0].Do(t, "RL.POLICY.SET trial TIER trial LIMIT 1 WINDOW 1d")
 		s.Nodes[0].Do(t, "RL.POLICY.SET trial TIER trial LIMIT 1 WINDOW 1s") // change 5
 		harness.WaitPolicy(t, s.Nodes, "trial")
-		q.useAll(s.Nodes[0], 10)
+		q.useAll(s.Nodes[0], 60)
 		alive, dead := s.loseTwo(t)
 		for _, flag := range []string{"", "--force", "--dry-run"} {
 			expectCommand(t, alive[0], "undo 2 "+flag, 1, noCopy, dead[0].Name, dead[1].Name, "--incomplete")

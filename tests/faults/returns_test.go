@@ -177,41 +177,6 @@ func TestChangesDuringGap(t *testing.T) {
 	})
 }
 
-// The returning copies have the windows from before both changes, and the undo reverses only the second.
-func TestCountsReturnAfterTwoChangesOfWindow(t *testing.T) {
-	servertest.Long(t)
-	servertest.Simulate(t, func(t *testing.T) {
-		s := newTestClusterOf(t, 5, nil)
-		setWindow := func(n *harness.Node, window string) {
-			n.Do(t, "RL.POLICY.SET quota LIMIT 1000 ALGO fixed-window WINDOW "+window)
-			<-time.After(spreadsWithin)
-		}
-		setWindow(s.Nodes[0], "7d")
-		q := &quotas{t, make([]int, 300)}
-		q.useAll(s.Nodes[0], 100)
-		alive, dead := s.loseTwo(t)
-		asked := alive[0]
-		if fewer, _ := q.compare(asked); fewer == 0 {
-			t.Fatal("no slot had both copies on the dead nodes")
-		}
-		q.useAll(asked, 50)
-		setWindow(asked, "30d")
-		setWindow(asked, "1h")
-		q.useAll(asked, 2)
-		startTogether(t, dead...)
-		s.expectHealed(t)
-		runOn(t, asked, "undo 3")
-		<-time.After(followsUndo)
-		clients := map[int64]int{}
-		for _, reply := range q.send(asked, "RL.USAGE %s") {
-			clients[harness.NumberAfter(reply, " used :")]++
-		}
-		if clients[152] != len(q.used) {
-			t.Errorf("the clients by their used units are %v, want all with 152", clients)
-		}
-	})
-}
-
 // --auto-remove spares the only copies. The wait ends with a removal, or with a return without buckets.
 func TestAwaitedCountsAreReported(t *testing.T) {
 	servertest.Long(t)

@@ -1,7 +1,6 @@
 package faults_test
 
 import (
-	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -88,50 +87,19 @@ func (q *quotas) resetAndExpectRecords(n *harness.Node, clients int) {
 	}
 }
 
-func TestResetsDuringAMistake(t *testing.T) {
-	for name, mistake := range map[string]string{"window": "WINDOW 1s", "bucket": "WINDOW 1mo BUCKET other"} {
-		t.Run(name, func(t *testing.T) {
-			servertest.Simulate(t, func(t *testing.T) {
-				s := newTestCluster(t, nil)
-				n := s.Nodes[0]
-				q := s.newQuotas(t, 11, "")
-				q.useAll(n, 7)
-				n.Do(t, fmt.Sprintf("RL.POLICY.SET quota LIMIT %d ALGO fixed-window %s", quotaLimit, mistake))
-				<-time.After(3 * time.Second)
-				postReset(t, n, "client="+quotaClient(10), "") // this form names no quota
-				runOn(t, n, "reset "+quotaClient(10))
-				n.Do(t, "RL.RESET "+quotaClient(10)+" POLICY *")
-				if reply := n.Do(t, "RL.RESET nobody POLICY quota"); reply != ":0" {
-					t.Errorf("the reset of an unknown client: %s", reply)
-				}
-				q.resetAndExpectRecords(n, 10)
-				if history := runOn(t, n, "history "+quotaClient(0)); !strings.Contains(history, "units erased: not known") {
-					t.Error(history)
-				}
-				runOn(t, n, "undo 2")
-				<-time.After(time.Second)
-				q.expectExact(n)
-			})
-		})
-	}
-}
-
-// The word finds the bucket of a team only by a guess.
-func TestResetOfAGuessedBucketDuringAMistake(t *testing.T) {
+func TestResetsOfAQuotaAreRecorded(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
-		n := newTestCluster(t, nil).Nodes[0]
-		const set = "RL.POLICY.SET teams PER team LIMIT 1000 ALGO fixed-window WINDOW "
-		n.Do(t, set+"1mo")
-		n.Do(t, "RL.CHECK ada ATTR team red COST 900")
-		n.Do(t, set+"1s")
-		<-time.After(3 * time.Second)
-		if told := runOn(t, n, "reset red --policy teams"); !strings.Contains(told, "is not known. A reset of teams also erases the count that an undo") {
-			t.Error(told)
+		s := newTestCluster(t, nil)
+		n := s.Nodes[0]
+		q := s.newQuotas(t, 11, "")
+		q.useAll(n, 7)
+		postReset(t, n, "client="+quotaClient(10), "") // this form names no quota
+		runOn(t, n, "reset "+quotaClient(10))
+		n.Do(t, "RL.RESET "+quotaClient(10)+" POLICY *")
+		if reply := n.Do(t, "RL.RESET nobody POLICY quota"); reply != ":0" {
+			t.Errorf("the reset of an unknown client: %s", reply)
 		}
-		runOn(t, n, "undo 2")
-		<-time.After(time.Second)
-		if reply := n.Do(t, "RL.CHECK ada ATTR team red"); !strings.HasPrefix(reply, "[:1 :1000 :999 ") {
-			t.Error(reply)
-		}
+		q.resetAndExpectRecords(n, 10)
+		q.expectExact(n)
 	})
 }
