@@ -142,7 +142,7 @@ func operations() []operation {
 		outcome:  outcome{log: missingRecord},
 		promised: map[string]outcome{"http": {refused: true, reply: "404", log: missingRecord}},
 	}, {
-		name: "grant until a new billing date", charge: []string{"RL.POLICY.SET p" + month},
+		name: "grant until a new billing date", charge: []string{"RL.POLICY.SET p BUCKET p" + month},
 		write: "RL.CLIENT.SET c ANCHOR 1999-01-15",
 		resp:  "RL.GRANT c 5 POLICY p", http: `PUT /v1/clients/c/grants/p {"units": 5}`, embedded: grant("p"),
 		outcome: outcome{
@@ -151,7 +151,7 @@ func operations() []operation {
 		},
 	}, {
 		name: "grant in a new policy, to a misspelled client", charge: []string{"RL.CLIENT.SET d"},
-		write: "RL.POLICY.SET p" + month,
+		write: "RL.POLICY.SET p BUCKET p" + month,
 		resp:  "RL.GRANT c 5 POLICY p", http: `PUT /v1/clients/c/grants/p {"units": 5}`, embedded: grant("p"),
 		outcome: outcome{state: "RL.CHECK c PEEK => ^1 15 ", log: []string{
 			`"a policy may not work as intended" policy=p warning=.*record.*`, `made action=grant client=c bucket=p units=5 audit=true`,
@@ -173,7 +173,7 @@ func operations() []operation {
 		outcome: outcome{reply: "^[^z]*team:a[^z]*$"},
 	}, {
 		name: "reset through a new policy", write: "RL.POLICY.SET p BUCKET r1 TIER pro" + month,
-		charge: []string{"RL.POLICY.SET r1" + month, "RL.CHECK c COST 7"},
+		charge: []string{"RL.POLICY.SET r1 BUCKET r1" + month, "RL.CHECK c COST 7"},
 		resp:   "RL.RESET c POLICY p", http: "POST /v1/reset?client=c&policy=p {}",
 		outcome: outcome{state: "RL.CHECK c PEEK => ^1 10 9 ", log: []string{
 			// r1 has replaced the quota of an earlier operation, so an undo could bring more units back.

@@ -48,8 +48,12 @@ func TestCountGoesOnInAnotherPlan(t *testing.T) {
 		e.call(t, `PUT /admin/policies/acme {"limit": 2000, "window": "1mo", "algo": "fixed-window"}`, "")
 		e.send(t, "RL.USAGE acme", "limit 2007 used 1200")
 
-		// The bucket is named after pro, which may become a shadow all the same.
-		e.send(t, "RL.POLICY.SET pro TIER pro LIMIT 1000 MODE shadow"+monthly, "")
+		// A shadow cannot share the bucket, and pro would leave its count behind.
+		shadow := "RL.POLICY.SET pro TIER pro LIMIT 1000 MODE shadow" + monthly
+		if got := transports.RESP(t, e.follower.Addr(), shadow); !strings.Contains(got, "BUCKET pro-2") {
+			t.Errorf("%s: got %s", shadow, got)
+		}
+		e.send(t, shadow+" BUCKET pro-2", "")
 		e.send(t, "RL.CHECK bob TIER pro COST 5", "")
 		e.send(t, "RL.POLICY.SET pro TIER pro LIMIT 5000"+monthly, "")
 		e.send(t, "RL.USAGE bob TIER pro", "limit 5000 used 1200")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"html"
+	"iter"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -57,6 +58,10 @@ func (c *fakeCluster) ListUsage(_ context.Context, _, from string, previous bool
 		return activity.UsagePage{}, nil
 	}
 	return c.usage(from), nil
+}
+
+func (c *fakeCluster) UsedKeys(context.Context, string) iter.Seq2[[]byte, error] {
+	return func(func([]byte, error) bool) {}
 }
 
 func (c *fakeCluster) NamesInUse(context.Context) map[string]bool { return nil }

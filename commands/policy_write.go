@@ -67,7 +67,8 @@ func policySetHelp() []string {
 		"IFVERSION sets the policy only if it currently has the given version. IFVERSION 0 means that the policy "+
 			"must not exist yet.",
 		"After an error, nothing has changed, unless the error says that the outcome is unknown.",
-		"When you replace a policy, the units already used still count.",
+		"When you replace a policy, the units already used still count. So a quota that is in use needs another " +
+			"BUCKET for a change of WINDOW, ALGO, ANCHOR, ZONE, PER, PREFIX4 or PREFIX6.",
 	)
 }
 
@@ -152,7 +153,7 @@ func policyDelCommand() Command {
 		Help: []string{
 			"IFVERSION deletes the policy only if its current version is `version`.",
 			"The policy's counts remain. If you create the policy again, it continues from these counts, unless " +
-				"you change its option PER.",
+				"you change its option PER. A quota continues only if it counts the same requests in the same windows.",
 		},
 		Run: runPolicyDel,
 	}

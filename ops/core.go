@@ -10,6 +10,7 @@ package ops
 import (
 	"context"
 	"fmt"
+	"iter"
 	"log/slog"
 	"strings"
 
@@ -65,6 +66,8 @@ type Buckets interface {
 	ListUsage(ctx context.Context, name, from string, previous bool) (activity.UsagePage, error)
 	// NamesInUse returns the names of the policies and shared buckets whose first page has a bucket.
 	NamesInUse(ctx context.Context) map[string]bool
+	// UsedKeys yields the keys with a prefix that have used units or a previous window, or ends with an error.
+	UsedKeys(ctx context.Context, prefix string) iter.Seq2[[]byte, error]
 }
 
 // Core is what the functions work on.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/report/display"
 )
@@ -68,22 +67,9 @@ func (c *Core) effects(ctx context.Context, next *policy.View, changes []policy.
 		if !effect.EndsCounts() {
 			does = "moves the end of"
 		}
-		text := fmt.Sprintf("policy %s: %s the %s of %s", display.Readable(old.Name), does, periodOf(old), whom)
-		if movesDates(old, next.RuleOf([]byte(old.KeyPrefix()))) {
-			text += display.ShortWindow
-		}
-		all = append(all, text)
+		all = append(all, fmt.Sprintf("policy %s: %s the %s of %s", display.Readable(old.Name), does, periodOf(old), whom))
 	}
 	return all
-}
-
-// movesDates reports whether next gives the buckets of the quota old another schedule, whose windows are no shorter.
-// Either may be nil.
-func movesDates(old, next *policy.Rule) bool {
-	if old == nil || next == nil || old.KeyPrefix() != next.KeyPrefix() {
-		return false
-	}
-	return policy.IsQuota(old.Spec) && next.Window >= old.Window && limit.Reschedules(old.Spec, next.Spec)
 }
 
 // countUsed counts the buckets of a policy that have used units, until an owner fails or ctx ends. The

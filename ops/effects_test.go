@@ -9,7 +9,6 @@ import (
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/report/activity"
-	"github.com/rlserver/rlserver/report/display"
 )
 
 // listedBuckets can only list buckets.
@@ -53,7 +52,7 @@ func TestEffects(t *testing.T) {
 		{month, quota("m", "window: 1m"), "policy m: ends the month of 6 clients"},
 		{month, quota("m", "window: 1mo, bucket: other"), "policy m: ends the month of 6 clients"},
 		{month, quota("renamed", "window: 1mo"), "policy m: ends the month of 6 clients"},
-		{month, quota("m", "window: 1mo, zone: Asia/Tokyo"), "policy m: moves the end of the month of 6 clients" + display.ShortWindow},
+		{month, quota("m", "window: 1mo, zone: Asia/Tokyo"), "policy m: moves the end of the month of 6 clients"},
 		{month, strings.Replace(month, "9", "5", 1), ""},
 		{free + pro, "", "policy free: ends the year of 6 clients"},
 		{free + pro, free, ""},

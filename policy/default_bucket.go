@@ -3,203 +3,290 @@ package policy
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"slices"
-
-	"github.com/rlserver/rlserver/internal/base/yield"
+	"sync"
 )
 
 // This file chooses the bucket of a policy that is written without BUCKET. The choice is stored as its BUCKET, so
 // no count moves when stored policies load, and applying the Raft log does not depend on these rules.
 
-// AssignBuckets returns set as it must be stored in v; set and keep are as for Diff. A quota without BUCKET takes
-// over the bucket of the quota that it replaces, or else joins that of another plan.
-func (v *View) AssignBuckets(set []*Rule, keep bool) []*Rule {
-	named, placed := map[string]bool{}, map[string]*Rule{}
+// Counts tells AssignBuckets of the counts in the cluster. Its methods may block.
+type Counts interface {
+	// Former returns the quotas that have left their buckets, the latest first.
+	Former() []Former
+	// Used reports whether a bucket of the quota has a count, in its current window or in one that is still kept.
+	Used(quota *Rule) (bool, error)
+}
+
+// placement is one run of AssignBuckets.
+type placement struct {
+	counts Counts
+	before *View
+	after  *View            // has the policies that stay, and the quotas that are placed
+	placed map[string]*Rule // by name
+	named  map[string]bool  // the values of BUCKET in the write
+	past   func() *past
+}
+
+// AssignBuckets returns set as it must be stored in v; set and keep are as for Diff. A stored quota without BUCKET keeps
+// its bucket, and a new one continues a count of the same thing. It fails with an *Error if a used bucket would change its
+// meaning or lose a plan, and with the errors of counts.
+func (v *View) AssignBuckets(set []*Rule, keep bool, counts Counts) ([]*Rule, error) {
+	p := &placement{counts: counts, before: v, after: v.copy(), placed: map[string]*Rule{}, named: map[string]bool{}}
+	changes := v.Diff(set, keep)
+	p.past = sync.OnceValue(func() *past { return newPast(changes, counts.Former()) })
+	written := map[string]*Rule{}
 	for _, r := range set {
-		named[r.Policy.Bucket] = true
+		written[r.Name], p.named[r.Policy.Bucket] = r, true
 	}
-	next := v.copy() // has the quotas that stay, and those that are placed
-	place := func(r *Rule) {
-		placed[r.Name] = r
-		if r.isQuota() {
-			next.set(r)
-		}
-	}
-	var former, open, others []*Rule
-	for _, c := range paced(v.Diff(set, keep)) {
-		if c.Old.isQuota() {
-			next.update(next.Get(c.Name), -1)
-			former = append(former, c.Old)
+	var stored, open, followers []*Rule
+	for _, c := range paced(changes) {
+		if c.Old != nil {
+			p.after.update(c.Old, -1)
 		}
 		switch r := c.New; {
 		case r == nil || !r.HasBuckets():
-		case r.namesBucket || named[r.Name]:
-			place(r)
-		case r.isQuota():
-			open = append(open, r)
+		case p.follows(r, written, keep):
+			followers = append(followers, r)
+		case r.namesBucket:
+			p.place(r)
+		case c.Old.isQuota():
+			stored = append(stored, r.inBucket(c.Old.BucketName()))
 		default:
-			others = append(others, r)
+			open = append(open, r)
 		}
 	}
-	open = pairUp(former, open, signsOfSuccession(), func(old, r *Rule) bool {
-		inherits := next.mayInherit(r, old)
-		if inherits {
-			place(r.inBucket(old.BucketName()))
-		}
-		return inherits
-	})
-	// A client's own quota comes after the plans, so that their bucket is not named after a client.
-	slices.SortStableFunc(open, func(a, b *Rule) int { return len(a.list(attrClient)) - len(b.list(attrClient)) })
-	meters := map[string]int{} // saves a large file one search of all policies for each quota without a plan
-	if len(open) > 1 {
-		for _, r := range paced(slices.AppendSeq(slices.Clone(open), next.From(""))) {
-			if r.isPlan() {
-				meters[r.meter()]++
-			}
-		}
+	leaving, err := p.keepBuckets(stored)
+	if err != nil {
+		return nil, err
 	}
-	for _, r := range paced(slices.Concat(open, others)) {
-		var joined *Rule
-		if r.isPlan() && meters[r.meter()] != 1 {
-			joined = next.Joined(r)
-		}
-		place(cmp.Or(joined, next.alone(r, v.Get(r.Name))))
+	if err := p.placeNew(append(open, leaving...)); err != nil {
+		return nil, err
+	}
+	for _, r := range followers {
+		named := cmp.Or(p.placed[r.Policy.Bucket], v.Get(r.Policy.Bucket))
+		p.place(r.inBucket(named.BucketName()))
 	}
 	set = slices.Clone(set)
-	for i, r := range set {
-		set[i] = cmp.Or(placed[r.Name], r)
-	}
-	return set
-}
-
-// signsOfSuccession lists what a quota may have in common with the one that it replaces, the surest sign first.
-func signsOfSuccession() []func(*Rule) string {
-	return []func(*Rule) string{
-		func(r *Rule) string { return r.meter() + r.audience() + r.Name },
-		func(r *Rule) string { return r.meter() + r.Name },
-		func(r *Rule) string { return r.meter() + r.audience() },
-		func(r *Rule) string { return fmt.Sprint(r.Mode == Shadow, r.Name) },
-		func(r *Rule) string { return r.counted() + r.audience() },
-		func(r *Rule) string { return fmt.Sprint(r.meter(), r.ClientValues(), r.Limit) }, // its tier is renamed too
-		func(r *Rule) string { return fmt.Sprint(r.meter(), r.ClientValues()) },
-	}
-}
-
-// pairUp offers accept pairs of an old and a new rule with the same sign, for one kind of sign after another. A rule is
-// accepted at most once. It returns the new rules that remain, and overwrites both slices.
-func pairUp(olds, news []*Rule, signs []func(*Rule) string, accept func(old, next *Rule) bool) []*Rule {
-	var slice yield.Slice
-	for _, signOf := range signs {
-		alike, paired := map[string][]*Rule{}, map[*Rule]bool{}
-		for _, old := range olds {
-			slice.Check()
-			sign := signOf(old)
-			alike[sign] = append(alike[sign], old)
+	for i, r := range paced(set) {
+		if placed := p.placed[r.Name]; placed != nil {
+			if err := p.check(placed, r.namesBucket); err != nil {
+				return nil, err
+			}
+			set[i] = placed
 		}
-		news = slices.DeleteFunc(news, func(next *Rule) bool {
-			slice.Check()
-			if len(alike) == 0 {
-				return false
-			}
-			sign := signOf(next)
-			if len(alike[sign]) == 0 || !accept(alike[sign][0], next) {
-				return false
-			}
-			paired[alike[sign][0]] = true
-			alike[sign] = alike[sign][1:]
-			return true
-		})
-		olds = slices.DeleteFunc(olds, func(old *Rule) bool { return paired[old] })
 	}
-	return news
+	return set, nil
 }
 
-// Joined returns r in the bucket of another plan, or nil if there is none or r names a BUCKET. If r is stored, only
-// older plans count, so that two which were written at once do not change places.
-func (v *View) Joined(r *Rule) *Rule {
-	if !r.isPlan() || r.namesBucket {
-		return nil
+func (p *placement) place(r *Rule) {
+	p.placed[r.Name] = r
+	if r.isQuota() {
+		p.after.set(r)
 	}
-	for _, plan := range v.plansFor(r) {
-		isOlder := r.Version == 0 || plan.Version < r.Version
-		if isOlder && !v.appliesBeside(r, plan.BucketName()) {
-			return r.inBucket(plan.BucketName())
+}
+
+// follows reports whether the BUCKET of r is the name of no bucket, but of a policy whose bucket may have another name.
+func (p *placement) follows(r *Rule, written map[string]*Rule, keep bool) bool {
+	name := r.Policy.Bucket
+	named := written[name]
+	switch {
+	case name == "" || p.before.sharer(name, "") != nil, named != nil && named.namesBucket:
+		return false
+	case named == nil && keep:
+		named = p.before.Get(name)
+	}
+	return named != nil && named.HasBuckets() && named.isQuota() == r.isQuota()
+}
+
+// keepBuckets places the successors of stored quotas, which are given in the buckets of those. It returns the ones that
+// do not fit there, and may leave because they have no count to lose.
+func (p *placement) keepBuckets(rules []*Rule) (leaving []*Rule, _ error) {
+	var changed []*Rule
+	for _, r := range paced(rules) { // of the policies in a bucket, those that have not changed stay
+		if old := p.before.Get(r.Name); r.sharesLike(old) {
+			p.place(r)
+		} else {
+			changed = append(changed, r)
+		}
+	}
+	for _, r := range paced(changed) {
+		old, other := p.before.Get(r.Name), p.after.sharer(r.BucketName(), r.Name)
+		var err error
+		switch {
+		case r.otherLayout(old) != "":
+			err = p.keepsLayout(r, old)
+		case old.Mode == Shadow && r.isPlan(): // a shadow's count is no bill, but that of the other plans is
+		case r.checkSharing(other) != nil:
+			err = p.refuseIfUsed(old, r, func() string { return r.misfit(other) })
+		default:
+			p.place(r)
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		leaving = append(leaving, r)
+	}
+	return leaving, nil
+}
+
+// placeNew places the policies that have no bucket to keep.
+func (p *placement) placeNew(rules []*Rule) error {
+	quotas := slices.DeleteFunc(slices.Clone(rules), func(r *Rule) bool { return !r.isQuota() })
+	// The first quota of a new bucket gives it its name, so the order must depend on nothing but the set.
+	turn := func(r *Rule) int {
+		switch {
+		case p.named[r.Name]:
+			return 0
+		case p.past().deleted[r.Name] != nil:
+			return 1
+		case r.list(attrClient) == nil:
+			return 2
+		}
+		return 3
+	}
+	slices.SortFunc(quotas, func(a, b *Rule) int { return cmp.Or(turn(a)-turn(b), cmp.Compare(a.Name, b.Name)) })
+	for _, r := range paced(quotas) {
+		bucket, err := p.continued(r)
+		if err != nil {
+			return err
+		}
+		if bucket == "" {
+			bucket = p.ownBucket(r)
+		}
+		p.place(r.inBucket(bucket))
+	}
+	for _, r := range paced(rules) {
+		if !r.isQuota() {
+			p.place(r.inBucket(p.ownBucket(r)))
 		}
 	}
 	return nil
 }
 
-// plansFor returns a few plans with the meter of r. Stored ones may have separate buckets, so the one that the
-// clients of r have now comes first, and then the oldest.
-func (v *View) plansFor(r *Rule) (plans []*Rule) {
-	const enough = 16
-	meter := r.meter()
-	add := func(o *Rule) (more bool) {
-		sameSchedule := o != nil && o.Window == r.Window && o.Anchor == r.Anchor
-		mayBeAlike := sameSchedule && o.Scope == r.Scope && o.Endpoint == r.Endpoint && slices.Equal(o.Attrs, r.Attrs) && o.isPlan()
-		if mayBeAlike && o.Name != r.Name && o.meter() == meter {
-			plans = append(plans, o)
+// continued returns the bucket whose counts the new quota r continues, or "" if there is none. It fails if only an option
+// such as PENALTY keeps r from a used one.
+func (p *placement) continued(r *Rule) (bucket string, err error) {
+	var beside map[string]bool
+	if r.isPlan() {
+		beside = p.after.bucketsBeside(r)
+	}
+	for _, buckets := range p.candidates(r) {
+		var misfit *Rule
+		for bucket := range buckets {
+			switch other := p.after.sharer(bucket, ""); {
+			case other == nil && p.mayResume(r, bucket):
+				return bucket, nil
+			case other == nil, !r.isPlan(), beside[bucket]:
+			case r.inBucket(bucket).checkSharing(other) == nil:
+				return bucket, nil
+			default:
+				misfit = cmp.Or(misfit, other)
+			}
 		}
-		return len(plans) < enough
-	}
-	req := slices.Collect(r.combinations())[0].sampleOfClient("")
-	v.Identify(req)
-	for _, pick := range v.Resolve(req, nil) {
-		add(pick.Rule)
-	}
-	current := len(plans)
-	v.combinationsFor(req)(func(c *combination) bool { return add(c.rule) })
-	if len(plans) == 0 {
-		v.From("")(add) // only single clients may have one
-	}
-	slices.SortStableFunc(plans[current:], func(a, b *Rule) int { return cmp.Compare(a.Version, b.Version) })
-	return plans
-}
-
-// alone returns r in a bucket that no quota of v has: that of old, which may be nil, or else one named after r.
-func (v *View) alone(r, old *Rule) *Rule {
-	if r.isQuota() && old.isQuota() && !v.HasSharedBucket(old) {
-		return r.inBucket(old.BucketName())
-	}
-	name := r.Name
-	for n := 2; v.sharer(name, r.Name).isQuota(); n++ {
-		name = fmt.Sprintf("%.30s~%d", r.Name, n) // 30 characters fit into MaxName
-	}
-	return r.inBucket(name)
-}
-
-// mayInherit reports whether r may take the bucket of old, beside the policies of v that have that bucket.
-func (v *View) mayInherit(r, old *Rule) bool {
-	other := v.sharer(old.BucketName(), r.Name)
-	switch {
-	case other == nil:
-		return true
-	case r.inBucket(old.BucketName()).checkSharing(other) != nil:
-		return false
-	case r.meter()+r.audience() == old.meter()+old.audience():
-		return true
-	}
-	own, former := r.EndpointValues(), old.EndpointValues()
-	keepsEndpoint := len(own)+len(former) == 0 || len(without(own, former)) < len(own)
-	return keepsEndpoint && slices.Equal(r.Attrs, old.Attrs) && !v.appliesBeside(r, old.BucketName())
-}
-
-// appliesBeside reports whether r and a policy with the bucket can match one request with the same rank, so that
-// both apply.
-func (v *View) appliesBeside(r *Rule, bucket string) bool {
-	if r.Scope != "" || r.Mode != Enforce {
-		return false
-	}
-	for c := range r.combinations() {
-		for other := range v.combinationsFor(c.sampleOfClient("")) {
-			o := other.rule
-			sameBucket := o.BucketName() == bucket && o.Name != r.Name && o.Mode == Enforce
-			if sameBucket && c.rank() == other.rank() && c.overlaps(other) {
-				return true
+		if misfit != nil {
+			r := r.inBucket(misfit.BucketName())
+			if err := p.refuseIfUsed(p.holder(r.BucketName()), r, func() string { return r.misfit(misfit) }); err != nil {
+				return "", err
 			}
 		}
 	}
-	return false
+	return "", nil
+}
+
+// candidates returns the buckets that count the same thing as r: those in which its own clients have their counts, those of
+// the other plans, and those of deleted quotas. They differ only if plans were given separate buckets.
+func (p *placement) candidates(r *Rule) []iter.Seq[string] {
+	var own []string
+	meter, past := r.meter(), p.past()
+	if former := past.deleted[r.Name]; former != nil && former.meter() == meter {
+		own = append(own, former.BucketName())
+	}
+	if p.named[r.Name] {
+		return []iter.Seq[string]{slices.Values(own)}
+	}
+	own = append(own, past.buckets[meter+r.audience()]...)
+	if r.list(attrClient) != nil { // the client may have changed its plan since it last had a quota of its own
+		own = append(p.before.bucketsNow(r), own...)
+	} else {
+		own = append(own, p.before.bucketsNow(r)...)
+	}
+	return []iter.Seq[string]{slices.Values(own), p.after.bucketsOf(meter), slices.Values(past.buckets[meter])}
+}
+
+// bucketsNow returns the buckets with the meter of r that v charges for a request to which r applies.
+func (v *View) bucketsNow(r *Rule) (buckets []string) {
+	for c := range r.combinations() {
+		req := c.sampleOfClient("")
+		v.Identify(req)
+		for _, pick := range v.Resolve(req, nil) {
+			if pick.Rule.isQuota() && pick.Rule.meter() == r.meter() {
+				buckets = append(buckets, pick.Rule.BucketName())
+			}
+		}
+		break
+	}
+	return buckets
+}
+
+// mayResume reports whether r may take a bucket that no policy has.
+func (p *placement) mayResume(r *Rule, bucket string) bool {
+	holder := p.holder(bucket)
+	return holder != nil && p.past().last[bucket].Deleted && r.otherLayout(holder) == ""
+}
+
+// ownBucket returns a bucket for r in which no other quota has or had its counts.
+func (p *placement) ownBucket(r *Rule) string {
+	if p.named[r.Name] && (p.before.sharer(r.Name, "") != nil || p.holder(r.Name) == nil) {
+		return r.Name // others have asked to share its counts
+	}
+	old := p.before.Get(r.Name)
+	mayStay := old.isQuota() && (r.isQuota() || old.BucketName() == r.Name)
+	if mayStay && p.after.sharer(old.BucketName(), r.Name) == nil {
+		return old.BucketName()
+	}
+	name := r.Name
+	for n := 2; p.after.sharer(name, r.Name).isQuota() || p.holder(name) != nil; n++ {
+		name = fmt.Sprintf("%.30s~%d", r.Name, n) // 30 characters fit into MaxName
+	}
+	return name
+}
+
+// holder returns a quota that describes the counts in a bucket before the write, or nil if no quota has left any there.
+func (p *placement) holder(bucket string) *Rule {
+	r := p.before.sharer(bucket, "")
+	if r == nil {
+		r = p.past().last[bucket].Rule
+	}
+	if !r.isQuota() {
+		return nil
+	}
+	return r
+}
+
+// Joined returns r, a plan that was just added to before, in the bucket of the first plan that another writer has added
+// in between. It returns nil if there is none, or if r has continued a count.
+func (v *View) Joined(before *View, r *Rule) *Rule {
+	if !r.isPlan() || r.namesBucket || before.Get(r.Name) != nil || before.sharer(r.BucketName(), "") != nil {
+		return nil
+	}
+	var first *Rule
+	for o := range v.counting(r.meter(), "") {
+		isRival := before.Newest() < o.Version && o.Version < r.Version && before.Get(o.Name) == nil
+		if isRival && (first == nil || o.Version < first.Version) {
+			first = o
+		}
+	}
+	if first == nil || first.BucketName() == r.BucketName() {
+		return nil
+	}
+	joined := r.inBucket(first.BucketName())
+	if joined.checkSharing(first) != nil || v.bucketsBeside(r)[first.BucketName()] {
+		return nil
+	}
+	return joined
 }
 
 // sampleOfClient returns a request that meets all conditions of c. Its client is anyone, unless c names one.
@@ -216,37 +303,4 @@ func (r *Rule) inBucket(name string) *Rule {
 	moved.Policy.Bucket = name
 	moved.compileKeys()
 	return &moved
-}
-
-func (r *Rule) isQuota() bool { return r != nil && IsQuota(r.Spec) }
-
-// isPlan reports whether r, which may be nil, is a quota whose count belongs to one client. Other quotas are pools,
-// and one tier must not drain the pool of another.
-func (r *Rule) isPlan() bool {
-	if !r.isQuota() || r.Mode == Shadow || r.Fair != nil {
-		return false
-	}
-	perUser := slices.ContainsFunc(r.Per, isUser) && r.list(attrClient) == nil // two clients may both have a user 1
-	return r.CountsBy(attrClient) || r.CountsBy(PerAPIKey) || perUser
-}
-
-// audience describes to whom a quota applies.
-func (r *Rule) audience() string {
-	return fmt.Sprintf("%q%q%d%t", sorted(r.ClientValues()), sorted(r.TierValues()), r.Priority, r.Mode == Off)
-}
-
-// counted describes which units a quota counts, and for how long.
-func (r *Rule) counted() string {
-	return fmt.Sprintf("%q%q%q%q%v%t",
-		sorted(r.EndpointValues()), r.Attrs, r.perNames(), r.Cost, r.period(), r.Mode == Shadow)
-}
-
-// meter is the same for plans that share a bucket by default. It has all that checkSharing compares for them.
-func (r *Rule) meter() string {
-	meter := fmt.Sprintln(r.counted(), r.Scope, r.Anchor, cmp.Or(r.Zone, "UTC"), r.Algorithm,
-		r.Prefix4, r.Prefix6, r.Penalty, r.OnLoss)
-	if !r.isPlan() {
-		return meter + r.audience()
-	}
-	return meter
 }

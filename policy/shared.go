@@ -165,15 +165,5 @@ func (p *Policy) option(name string) string {
 	return cmp.Or(strings.Join(wordTexts(word, p), " "), "no "+name)
 }
 
-// abandonedWarnings warns if r replaces old, which may be nil, and charges buckets of another name.
-func (r *Rule) abandonedWarnings(old *Rule) []Warning {
-	if old == nil || !old.HasBuckets() || !r.HasBuckets() || old.BucketName() == r.BucketName() {
-		return nil
-	}
-	return []Warning{r.warning("BUCKET", fmt.Sprintf(
-		"its bucket changes from %s to %s, so the units that clients have used and their grants no longer count; "+
-			"to keep them, give the policies BUCKET %[1]s", old.BucketName(), r.BucketName()))}
-}
-
 // HasSharedBucket reports whether another policy charges the buckets of r too.
 func (v *View) HasSharedBucket(r *Rule) bool { return v.sharer(r.BucketName(), r.Name) != nil }

@@ -109,15 +109,3 @@ func TestSharedBucketAppliesOnce(t *testing.T) {
 		}
 	}
 }
-
-func TestNewBucketWarns(t *testing.T) {
-	v := policies(t, "free TIER free", "pro TIER pro")
-	set := []*Rule{mustRead(t, "free TIER free"+rate), mustRead(t, "pro TIER pro BUCKET free"+rate), mustRead(t, "new TIER new BUCKET free"+rate)}
-	got := v.Conflicts(v.Diff(set, false))
-	if len(got) != 1 || !strings.HasPrefix(got[0].String(), "policy pro: its bucket changes from pro to free") {
-		t.Fatalf("the warnings are %v", got)
-	}
-	if single := v.Warnings(set[1]); len(single) != 1 || single[0] != got[0].Text {
-		t.Errorf("alone, the policy gets %q", single)
-	}
-}

@@ -94,8 +94,7 @@ func (v *View) findWarnings(r *Rule, stored bool) []string {
 		combinations = append(combinations, c)
 	}
 	crowds := newCrowds(v, func(name string) bool { return name == r.Name })
-	found := slices.Concat(r.Warnings(), s.unusedScopeWarnings(r), r.abandonedWarnings(v.Get(r.Name)),
-		v.uncountedPriceWarnings([]Change{{Name: r.Name, New: r}}))
+	found := slices.Concat(r.Warnings(), s.unusedScopeWarnings(r), v.uncountedPriceWarnings([]Change{{Name: r.Name, New: r}}))
 	for _, find := range []func(*combination) []Warning{s.twinWarnings, s.tighterWarnings, s.queryHints, crowds.add} {
 		found = append(found, firstFound(combinations, find)...)
 	}
@@ -130,8 +129,8 @@ func Conflicts(set []*Rule) []Warning {
 
 // Conflicts returns warnings about the policies that changes add or modify. Up to 1,000 warnings about policies
 // that never apply come first, and then as many about general limits that are tighter than a tier's or a client's.
-// Last come those about too many patterns that are not indexed, about exemptions for unused scopes, about a new
-// BUCKET, about prices that nothing counts, and about algorithms that clash.
+// Last come those about too many patterns that are not indexed, about exemptions for unused scopes, about prices
+// that nothing counts, and about algorithms that clash.
 func (v *View) Conflicts(changes []Change) []Warning {
 	maxCompared := baseCompared
 	for _, change := range changes {
@@ -181,7 +180,6 @@ func (v *View) conflicts(changes []Change, maxCompared int) []Warning {
 		if r.queryAttrs != nil {
 			others = append(others, firstFound(slices.Collect(r.combinations()), s.queryHints)...)
 		}
-		others = append(others, r.abandonedWarnings(change.Old)...)
 	}
 	others = append(others, v.uncountedPriceWarnings(changes)...)
 	others = append(others, s.changedStackWarnings(changes, maxCompared)...)

@@ -79,8 +79,8 @@ func newWords() []Word {
 		prefixWord("PREFIX4", "IPv4", ipv4Bits, func(p *Policy) *int64 { return &p.Prefix4 }),
 		prefixWord("PREFIX6", "IPv6", ipv6Bits, func(p *Policy) *int64 { return &p.Prefix6 }),
 		textWord("BUCKET", "lets policies share their counts. If you give two policies the same value of BUCKET, "+
-			"each client has one count for both. By default, a quota continues the count of the quota that it replaces, "+
-			"or of the other plans", func(p *Policy) *string { return &p.Bucket }),
+			"each client has one count for both. By default, a stored quota keeps its bucket, and a new one "+
+			"continues the count of a quota that counts the same thing", func(p *Policy) *string { return &p.Bucket }),
 		flagWord("PREFETCH", "lets nodes and gateways take units from a bucket in advance, so that they rarely "+
 			"need to ask the bucket's owner", func(p *Policy) *bool { return &p.Prefetch }),
 		overageWord(),

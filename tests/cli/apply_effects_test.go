@@ -17,10 +17,15 @@ func TestApplyNamesTheCountsThatEnd(t *testing.T) {
 		q.charge(t, nodes[0])
 		text := "policies: [{name: monthly, limit: 100, window: 1m, algo: fixed-window, tier: pro}]"
 		apply := "policies apply " + servertest.WriteFile(t, "limits.yaml", text)
+		for _, flag := range []string{"", " --dry-run", " --yes"} {
+			expectRun(t, nodes[1], apply+flag, 1, "WINDOW cannot change", "bucket: monthly-2", "begins at zero")
+		}
+		apply = "policies apply " + servertest.WriteFile(t, "limits.yaml", strings.Replace(text, "}", ", bucket: monthly-2}", 1))
 		const effect = "warning: .*policy monthly: ends the month of 600 clients"
 		expectRun(t, nodes[1], apply+" --dry-run", 0, effect, "1 to change")
+		expectRun(t, nodes[1], apply, 1, effect, "needs a terminal or --yes")
 		q.check(t, nodes[1])
-		expectRun(t, nodes[2], apply, 0, effect, "1 changed")
+		expectRun(t, nodes[2], apply+" --yes", 0, effect, "1 changed")
 	})
 }
 
@@ -66,7 +71,5 @@ func TestMovedDatesWarnOfAShortWindow(t *testing.T) {
 				t.Errorf("%s: %+v, want %d warnings", step.command, r, step.warnings)
 			}
 		}
-		n.Do(t, set+" ZONE Asia/Tokyo")
-		servertest.Eventually(t, "the warning", func() bool { return strings.Contains(n.Log.String(), "of the month"+warning) })
 	})
 }

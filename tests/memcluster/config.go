@@ -52,6 +52,7 @@ func (c Config) Build() (*decide.Engine, *buckets.Service, *commands.Dispatcher)
 	core.Stores = ops.Stores{Policies: c.Policies, Records: c.Policies, Domains: noDomains{}}
 	core.Buckets = service
 	core.Go = func(work func()) { work() } // Exchange does not wait for another goroutine
+	core.Missing = func() activity.Missing { return activity.Missing{} }
 	if core.Activity == nil {
 		core.Activity = func(done func(activity.Report)) { done(activity.Merge(engine.Top().Report(core.Now()))) }
 	}

@@ -58,7 +58,7 @@ func (c *call) defineFlags() action {
 		c.boolFlag(&c.json, "json", "print the server's response as JSON")
 	}
 	if cmd.asks {
-		c.boolFlag(&c.yes, "yes", "do not ask on a terminal")
+		c.boolFlag(&c.yes, "yes", "confirm without being asked")
 	}
 	if cmd.exact {
 		c.boolFlag(&c.incomplete, adminapi.IncompleteParameter, "go ahead although slots have no copy, because nodes have failed")

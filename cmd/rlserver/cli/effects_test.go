@@ -71,7 +71,9 @@ func hostEffects(t *testing.T, status int, effects string) (command string, writ
 }
 
 func TestApplyNamesEffectsAndAsks(t *testing.T) {
-	for _, c := range askCases() {
+	cases := askCases()
+	cases[0] = askCase{code: 1} // a script needs --yes
+	for _, c := range append(cases, askCase{flag: "--yes", changes: true}) {
 		command, writes := hostEffects(t, http.StatusOK, `"effects": ["policy a:\u001bends the month of 997 clients"],`)
 		got := c.run(t, command, document("a 1"), "policy a: ends the month of 997 clients")
 		if (writes.Load() == 1) != c.changes || c.changes && got.stdout != "~ a\n0 added, 1 changed, 0 deleted\n" {
@@ -82,10 +84,11 @@ func TestApplyNamesEffectsAndAsks(t *testing.T) {
 	askCase{answer: "n\n"}.run(t, command, document("a 1")).expect(t, 0, "1 changed", "other")
 }
 
-func TestFailedDryRunStopsOnlyATerminal(t *testing.T) {
+func TestFailedDryRunNeedsYes(t *testing.T) {
 	command, writes := hostEffects(t, http.StatusGatewayTimeout, "")
 	askCase{answer: "y\n", code: 1}.run(t, command, document("a 1"))
-	askCase{}.run(t, command, document("a 1"), "its effects are unknown, because the dry run failed")
+	askCase{code: 1}.run(t, command, document("a 1"))
+	askCase{flag: "--yes"}.run(t, command, document("a 1"), "its effects are unknown, because the dry run failed")
 	if writes.Load() != 1 {
 		t.Errorf("%d writes", writes.Load())
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"net"
 	"net/http"
@@ -91,6 +92,7 @@ func adminConfig(policies *memoryPolicies) admin.Config {
 			Stores:   ops.Stores{Policies: policies, Domains: &memoryDomains{}},
 			Now:      func() int64 { return time.Now().UnixNano() },
 			Log:      slog.New(slog.DiscardHandler),
+			Go:       func(work func()) { go work() },
 			Buckets:  listedBuckets{list: noUsage},
 			Activity: func(done func(activity.Report)) { done(activity.Report{}) },
 			Missing:  func() activity.Missing { return activity.Missing{} },
@@ -108,6 +110,10 @@ type listedBuckets struct {
 
 func (b listedBuckets) ListUsage(_ context.Context, name, from string, _ bool) (activity.UsagePage, error) {
 	return b.list(name, from)
+}
+
+func (listedBuckets) UsedKeys(context.Context, string) iter.Seq2[[]byte, error] {
+	return func(func([]byte, error) bool) {}
 }
 
 func (listedBuckets) NamesInUse(context.Context) map[string]bool { return nil }

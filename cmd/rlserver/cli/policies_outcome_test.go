@@ -79,7 +79,7 @@ func TestApplyUncertainAnswers(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			s := httptest.NewServer(c.handler)
 			defer s.Close()
-			runPolicyWords(t, nil, document("a 1"), "apply", "-", "--url", s.URL).expect(t, c.code, "", c.want)
+			runPolicyWords(t, nil, document("a 1"), "apply", "-", "--yes", "--url", s.URL).expect(t, c.code, "", c.want)
 		})
 	}
 }

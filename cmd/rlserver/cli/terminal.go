@@ -109,6 +109,16 @@ var errDeclined = errors.New("not confirmed; answer yes, or add --yes")
 // asks reports whether a person sees a question and can answer it, and has not given --yes.
 func (c *call) asks() bool { return c.isTerminal(c.Stdin) && c.isTerminal(c.Stderr) && !c.yes }
 
+var errHarmful = errors.New("a harmful change needs a terminal or --yes")
+
+// confirmHarm is like confirm, but in a script it fails without --yes.
+func (c *call) confirmHarm(ctx context.Context, question string) error {
+	if !c.yes && !c.asks() {
+		return errHarmful
+	}
+	return c.confirm(ctx, question)
+}
+
 // confirm asks on a terminal, and fails unless the answer is y or yes. With --yes and in a script, it
 // asks nothing and succeeds.
 func (c *call) confirm(ctx context.Context, question string) error {

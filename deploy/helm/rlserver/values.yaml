@@ -60,6 +60,10 @@ envoyDomains: []
 # An empty list never changes anything.
 prune: false
 
+# The job fails if the policies would make a harmful change, such as deleting a quota that is in use.
+# Its log names the change. To make it, upgrade once with --set confirmHarmfulChanges=true.
+confirmHarmfulChanges: false
+
 # The chart generates both secrets below, and keeps them in upgrades. Tools that use
 # helm template, such as Argo CD, cannot keep them and need your own.
 #

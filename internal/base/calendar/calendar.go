@@ -25,9 +25,9 @@ import (
 // MaxText is the maximum length of a calendar's text, in bytes.
 const MaxText = 128
 
-// defaultAnchor is the date from which windows are counted if no anchor is given. It is a Monday and
+// DefaultAnchor is the date from which windows are counted if no anchor is given. It is a Monday and
 // January 1, so weekly windows begin on Mondays and yearly windows with the year.
-const defaultAnchor = "2024-01-01"
+const DefaultAnchor = "2024-01-01"
 
 // registry holds the calendars in use. Its pointers are weak, so unused calendars are freed.
 type registry struct {
@@ -46,14 +46,14 @@ var shared = registry{
 // New returns the calendar in which a window begins at anchor, a local time in zone. An empty
 // anchor means Monday, January 1, 2024, and an empty zone means UTC.
 func New(period Period, anchor, zone string) (*limit.Calendar, error) {
-	return Parse(period.String() + " " + cmp.Or(anchor, defaultAnchor) + " " + cmp.Or(zone, "UTC"))
+	return Parse(period.String() + " " + cmp.Or(anchor, DefaultAnchor) + " " + cmp.Or(zone, "UTC"))
 }
 
 // SameDates reports whether windows of that many months begin on the same day of the same months, and
 // at the same time, with both anchors. Each is a result of FormatAnchor, or empty.
 func SameDates(months int, anchor, other string) bool {
-	a, _ := ParseAnchor(cmp.Or(anchor, defaultAnchor))
-	b, _ := ParseAnchor(cmp.Or(other, defaultAnchor))
+	a, _ := ParseAnchor(cmp.Or(anchor, DefaultAnchor))
+	b, _ := ParseAnchor(cmp.Or(other, DefaultAnchor))
 	apart := 12*(b.Year()-a.Year()) + int(b.Month()-a.Month())
 	return apart%months == 0 && a.AddDate(0, apart, 0).Equal(b)
 }

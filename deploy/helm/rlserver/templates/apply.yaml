@@ -49,6 +49,9 @@ spec:
             - apply
             {{- include "rlserver.jobFlags" $ | nindent 12 }}
             - --keep={{ not $.Values.prune }}
+            {{- if and (eq $command "policies") $.Values.confirmHarmfulChanges }}
+            - --yes
+            {{- end }}
             - /etc/rlserver/apply/{{ $command }}.yaml
           volumeMounts:
             - {name: apply, mountPath: /etc/rlserver/apply, readOnly: true}
