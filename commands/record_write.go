@@ -30,7 +30,7 @@ func recordSetCommand() Command {
 			"APIKEY adds an API key, of which rlserver stores only the SHA-256 hash. APIKEYHASH adds an API key " +
 				"by its hash, and DELKEY revokes one by its hash. Adding another client's API key is an error.",
 			"ANCHOR is the billing date, such as 2026-01-05. The client's monthly windows then begin on every " +
-				"5th, and yearly windows on January 5.",
+				"5th, and yearly windows on January 5. A new date of an existing record waits for the end of the current window.",
 			"To remove the tier, the billing date or an attribute, give it an empty value.",
 			"With REPLACE, the record keeps only the fields and API keys that you pass in this command.",
 			"IFVERSION changes the record only if its current version is `version`.",
