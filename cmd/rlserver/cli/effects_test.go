@@ -110,7 +110,8 @@ func TestImportNamesEffectsAndAsks(t *testing.T) {
 		askCase{answer: "n\n"}.run(t, command, before).expect(t, 0, "5 added", "")
 		got := c.run(t, command, after,
 			"deletes 2 records", "revokes 1 API key",
-			"moves 2 billing dates; a short window can then give all included units again", "removes the tier of 1 client")
+			"moves 2 billing dates at the end of the current window; a short window can then give all included units again",
+			"removes the tier of 1 client")
 		changed := h.View().Records().Len() == 4
 		summary, hasMoves := strings.CutPrefix(got.stdout, moves) // also if the user then declines
 		if !hasMoves || changed != c.changes || changed && summary != "1 added, 3 changed, 2 deleted, 0 unchanged\n" {

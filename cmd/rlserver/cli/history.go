@@ -121,7 +121,7 @@ func printEdits(w io.Writer, list adminapi.EditList) {
 
 const undoHelp = `It shows what it will do, asks on a terminal, and makes the reverse of a change
 from rlserver history, all or none. That is a new change, which can be undone
-too. It restores only the configuration: used units stay where they were charged.
+too. It restores only configuration: used units stay where they were charged.
 It refuses if something has changed again since, or cannot be restored, and says
 what --force would do. While slots have no copy, an undo that changes windows
 needs --incomplete. The default --timeout is 1m.

@@ -33,6 +33,6 @@ complete: 1 policy, 1 domain, 1 client, 1 grant, 1 bucket
 	run(flip(len(sound)-60)).has(t, 1, "1 grant, 0 buckets", "wrong checksum")
 	run(sound+"x").has(t, 1, "other data follows its end")
 	run(flip(0)).has(t, 1, "the backup is damaged")
-	run(flip(8)).has(t, 1, "this release reads format 1")
+	run(flip(8)).has(t, 1, "this release reads 1 to 2")
 	run(sound[:7]).has(t, 1, "it stops after 7 bytes")
 }

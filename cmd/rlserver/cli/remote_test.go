@@ -248,7 +248,7 @@ func TestMistakesChangeNothing(t *testing.T) {
 		"block a --for soon":                 `got "soon"`,
 		"block --from -":                     "needs --name",
 		"block --from missing.txt":           "missing.txt",
-		"block 0.0.0.0/0":                    "any range but /0",
+		"block 0.0.0.0/0":                    "would block every address",
 		"block --client 10.0.0.0/8":          "is a range",
 		"block 192.0.2.300":                  `got "192.0.2.300"`,
 		"block '192.0.2.*'":                  `got "192.0.2.*"`,
