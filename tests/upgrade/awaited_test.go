@@ -41,7 +41,7 @@ func (c *cluster) storeAwaited() *script {
 	c.settle()
 	var missing, present []*awaitedClient
 	for _, a := range clients {
-		if field(c.record(a.usage()).reply, "used") == "0" {
+		if field(c.record(a.read()).reply, "remaining") == "1000" {
 			missing = append(missing, a)
 		} else {
 			present = append(present, a)
@@ -79,7 +79,7 @@ func (c *cluster) storeAwaited() *script {
 
 	s := new(script)
 	for i, a := range clients {
-		s.before = append(s.before, c.record(a.usage(), "used"))
+		s.before = append(s.before, c.record(a.read(), "remaining"))
 		if i%3 == 0 {
 			s.changes = append(s.changes, a.use(1)...)
 		}
@@ -90,7 +90,8 @@ func (c *cluster) storeAwaited() *script {
 	return s
 }
 
-func (a *awaitedClient) usage() string { return "RL.USAGE " + a.name + " TIER quota PREVIOUS" }
+// read returns a request for the count that decides now. RL.USAGE is refused while a slot has no copy of its counts.
+func (a *awaitedClient) read() string { return "RL.CHECK " + a.name + " TIER quota COST 0" }
 
 // use returns the steps that charge the quota and the key, and notes their units.
 func (a *awaitedClient) use(units int) []step {
@@ -108,7 +109,7 @@ func (a *awaitedClient) counts() []step {
 		login = having("allowed=0 wait=720h")
 	}
 	return []step{
-		{a.usage(), having("used=%d previous=null", a.quota)},
+		{"RL.USAGE " + a.name + " TIER quota PREVIOUS", having("used=%d previous=null", a.quota)},
 		{"RL.ALLOW " + a.name + " 1000 " + window + " COST 0", having("remaining=%d", 1000-a.key)},
 		{"RL.CHECK " + a.name + " TIER login PEEK", login},
 	}
