@@ -100,10 +100,11 @@ func (c *Core) Restore(
 	if err := cmp.Or(x.check(), c.checkBackups(caller)); err != nil {
 		return x.report, x.end(err)
 	}
-	if err := x.checkFile(ctx, file); err != nil {
+	kinds, err := x.checkFile(ctx, file)
+	if err != nil {
 		return x.report, x.end(err)
 	}
-	err := eachContents(file, func(_ backup.Kind, part *backup.Contents) error { return x.restore(ctx, part) })
+	err = x.restoreFile(ctx, file, kinds)
 	x.report.Warning = x.exact.warning
 	total := x.report.Total()
 	if err != nil {
@@ -116,18 +117,12 @@ func (c *Core) Restore(
 	return x.report, x.end(err)
 }
 
-func eachContents(file []byte, use func(backup.Kind, *backup.Contents) error) error {
+func eachPart(file []byte, use func(backup.Part) error) error {
 	r, err := backup.NewReader(bytes.NewReader(file))
 	if err != nil {
 		return err
 	}
-	return r.Each(func(p backup.Part) error {
-		c, err := p.Decode()
-		if err != nil {
-			return err
-		}
-		return use(p.Kind, c)
-	})
+	return r.Each(use)
 }
 
 // restorer runs one request to restore.
@@ -139,26 +134,54 @@ type restorer struct {
 	report  backup.Report
 }
 
-// checkFile fails if the file is damaged, or if its buckets cannot be restored now.
-func (x *restorer) checkFile(ctx context.Context, file []byte) error {
-	var hasBuckets bool
-	err := eachContents(file, func(kind backup.Kind, _ *backup.Contents) error {
-		hasBuckets = hasBuckets || kind == backup.KindBuckets
-		return nil
+// checkFile returns the kinds of the file's parts. It fails if the file is damaged, or if its buckets cannot be restored now.
+func (x *restorer) checkFile(ctx context.Context, file []byte) (map[backup.Kind]bool, error) {
+	kinds := map[backup.Kind]bool{}
+	err := eachPart(file, func(p backup.Part) error {
+		kinds[p.Kind] = true
+		_, err := p.Decode()
+		return err
 	})
 	if err != nil {
-		return errorf(Invalid, "the body cannot be restored: %w", err)
+		return nil, errorf(Invalid, "the body cannot be restored: %w", err)
 	}
-	if !hasBuckets {
-		return nil
+	if !kinds[backup.KindBuckets] {
+		return kinds, nil
 	}
 	if _, err := Wait(ctx, x.core.Policies.Latest); err != nil { // this node then knows every takeover
-		return err
+		return nil, err
 	}
-	return x.exact.await(ctx)
+	return kinds, x.exact.await(ctx)
 }
 
-func (x *restorer) restore(ctx context.Context, c *backup.Contents) error {
+// restoreFile moves the counts and grants of a whole backup to the cluster's buckets. A single part has no policies beside
+// them, and the subcommand has moved it already.
+func (x *restorer) restoreFile(ctx context.Context, file []byte, kinds map[backup.Kind]bool) error {
+	use := func(p backup.Part) error { return x.restore(ctx, p) }
+	hasCounts := kinds[backup.KindBuckets] || kinds[backup.KindGrants]
+	if !kinds[backup.KindPolicies] || !hasCounts {
+		return eachPart(file, use)
+	}
+	view, err := Wait(ctx, x.core.Policies.Latest)
+	if err != nil {
+		return err
+	}
+	mover := backup.Mover{Planner: x.planner(), View: view, Use: use}
+	if err := eachPart(file, mover.Add); err != nil {
+		return err
+	}
+	return mover.End()
+}
+
+func (x *restorer) planner() backup.Planner {
+	return backup.Planner{Force: x.options.Force, Now: x.core.Now(), Bounds: x.core.Policies.Bounds(), Report: &x.report}
+}
+
+func (x *restorer) restore(ctx context.Context, p backup.Part) error {
+	c, err := p.Decode()
+	if err != nil {
+		return err
+	}
 	for _, chunk := range c.Chunks {
 		if err := x.exact.backups().Restore(ctx, chunk, x.options, &x.report); err != nil {
 			return err
@@ -171,7 +194,7 @@ func (x *restorer) restore(ctx context.Context, c *backup.Contents) error {
 	if err != nil {
 		return err
 	}
-	plan := backup.Planner{Force: x.options.Force, Now: x.core.Now(), Bounds: x.core.Policies.Bounds(), Report: &x.report}
+	plan := x.planner()
 	policies := plan.Policies(view, c.Policies)
 	domains := plan.Domains(set, c.Domains)
 	revoked, _ := x.dropRevokedKeys(c.Clients)

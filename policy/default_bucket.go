@@ -52,7 +52,7 @@ func (v *View) AssignBuckets(set []*Rule, keep bool, counts Counts) ([]*Rule, er
 		case r.namesBucket:
 			p.place(r)
 		case c.Old.isQuota():
-			stored = append(stored, r.inBucket(c.Old.BucketName()))
+			stored = append(stored, r.InBucket(c.Old.BucketName()))
 		default:
 			open = append(open, r)
 		}
@@ -66,7 +66,7 @@ func (v *View) AssignBuckets(set []*Rule, keep bool, counts Counts) ([]*Rule, er
 	}
 	for _, r := range followers {
 		named := cmp.Or(p.placed[r.Policy.Bucket], v.Get(r.Policy.Bucket))
-		p.place(r.inBucket(named.BucketName()))
+		p.place(r.InBucket(named.BucketName()))
 	}
 	set = slices.Clone(set)
 	for i, r := range paced(set) {
@@ -156,11 +156,11 @@ func (p *placement) placeNew(rules []*Rule) error {
 		if bucket == "" {
 			bucket = p.ownBucket(r)
 		}
-		p.place(r.inBucket(bucket))
+		p.place(r.InBucket(bucket))
 	}
 	for _, r := range paced(rules) {
 		if !r.isQuota() {
-			p.place(r.inBucket(p.ownBucket(r)))
+			p.place(r.InBucket(p.ownBucket(r)))
 		}
 	}
 	return nil
@@ -180,14 +180,14 @@ func (p *placement) continued(r *Rule) (bucket string, err error) {
 			case other == nil && p.mayResume(r, bucket):
 				return bucket, nil
 			case other == nil, !r.isPlan(), beside[bucket]:
-			case r.inBucket(bucket).checkSharing(other) == nil:
+			case r.InBucket(bucket).checkSharing(other) == nil:
 				return bucket, nil
 			default:
 				misfit = cmp.Or(misfit, other)
 			}
 		}
 		if misfit != nil {
-			r := r.inBucket(misfit.BucketName())
+			r := r.InBucket(misfit.BucketName())
 			if err := p.refuseIfUsed(p.holder(r.BucketName()), r, func() string { return r.misfit(misfit) }); err != nil {
 				return "", err
 			}
@@ -282,7 +282,7 @@ func (v *View) Joined(before *View, r *Rule) *Rule {
 	if first == nil || first.BucketName() == r.BucketName() {
 		return nil
 	}
-	joined := r.inBucket(first.BucketName())
+	joined := r.InBucket(first.BucketName())
 	if joined.checkSharing(first) != nil || v.bucketsBeside(r)[first.BucketName()] {
 		return nil
 	}
@@ -297,8 +297,8 @@ func (c *combination) sampleOfClient(anyone string) *Request {
 	return c.sample(&Request{Client: []byte(anyone)})
 }
 
-// inBucket returns r with the given BucketName.
-func (r *Rule) inBucket(name string) *Rule {
+// InBucket returns r with the given BucketName.
+func (r *Rule) InBucket(name string) *Rule {
 	moved := *r
 	moved.Policy.Bucket = name
 	moved.compileKeys()

@@ -36,6 +36,29 @@ func (r *Rule) layout() layout {
 	return l
 }
 
+// LayoutDifference describes an option by which r cannot read the counts of other, as in "WINDOW 1d, not WINDOW 1mo". It
+// returns "" if r can read them.
+func (r *Rule) LayoutDifference(other *Rule) string {
+	if !r.HasBuckets() {
+		return "no bucket"
+	}
+	word := r.otherLayout(other)
+	if word == "" {
+		return ""
+	}
+	return r.layoutOption(word) + ", not " + other.layoutOption(word)
+}
+
+// Reads reports whether r has the windows of a count that was charged with spec, under any billing date.
+func (r *Rule) Reads(spec limit.Spec) bool {
+	own := r.Spec
+	if r.takesAnchors() && spec.Calendar != nil {
+		anchor := []byte(calendar.DefaultAnchor)
+		own.Calendar, spec.Calendar = calendar.WithAnchor(own.Calendar, anchor), calendar.WithAnchor(spec.Calendar, anchor)
+	}
+	return limit.SameWindows(own, spec)
+}
+
 // otherLayout returns the first option that gives other another layout than r, or "" if there is none.
 func (r *Rule) otherLayout(other *Rule) (word string) {
 	switch a, b := r.layout(), other.layout(); {

@@ -64,7 +64,11 @@ func (p *Planner) Policies(view *policy.View, rules []*policy.Rule) (all []polic
 
 // policyChanges returns the changes that rules ask for, and counts the rules that ask for none.
 func (p *Planner) policyChanges(view *policy.View, rules []*policy.Rule) (changes []policy.Change) {
+	bucket := p.bucketOf(view, rules)
 	for _, rule := range rules {
+		if old := view.Active(rule.Name, p.Now); bucket != rule.BucketName() && (old == nil || old.BucketName() == bucket) {
+			rule = rule.InBucket(bucket)
+		}
 		switch c := (policy.Change{Name: rule.Name, Old: view.Get(rule.Name), New: rule}); {
 		case rule.Expired(p.Now):
 			p.Report.Policies.Ended++
@@ -77,6 +81,17 @@ func (p *Planner) policyChanges(view *policy.View, rules []*policy.Rule) (change
 		}
 	}
 	return changes
+}
+
+// bucketOf returns the bucket for rules, which share one in the backup. If one of these quotas stays in view, the others join it.
+func (p *Planner) bucketOf(view *policy.View, rules []*policy.Rule) string {
+	for _, rule := range rules {
+		old := view.Active(rule.Name, p.Now)
+		if !p.Force && policy.IsQuota(rule.Spec) && old != nil && old.LayoutDifference(rule) == "" {
+			return old.BucketName()
+		}
+	}
+	return rules[0].BucketName()
 }
 
 func (p *Planner) countPolicy(c policy.Change, refusal error) {

@@ -24,6 +24,7 @@ const restoreHelp = `The whole backup is checked first. What is missing is added
 clients and grants that differ are named, and stay as they are. Of two copies
 of a bucket, the one with less left stays. Nothing is deleted, so a restore is
 safe under traffic, and can be repeated. A restored strict bucket starts empty.
+A quota's counts go to the bucket that the policy of that name has now.
 While slots have no copy, a restore with buckets is refused as a whole, unless
 --incomplete is given.
 
@@ -52,6 +53,7 @@ type restoreRun struct {
 
 	options  backup.Options
 	only     []backup.Kind // none means all
+	fromDirs bool
 	progress progress
 	result   backup.Report
 }
@@ -59,19 +61,18 @@ type restoreRun struct {
 func restore(c *call) action {
 	x := restoreRun{call: c, progress: c.newProgress()}
 	c.flags.Func("only", "restore only these `kinds`, separated by commas: "+oneOf(kindNames()), x.addKinds)
-	var fromDirs bool
-	c.boolFlag(&fromDirs, "buckets", "in place of FILE, restore only buckets from copies of the nodes' buckets/")
+	c.boolFlag(&x.fromDirs, "buckets", "in place of FILE, restore only buckets from copies of the nodes' buckets/")
 	c.boolFlag(&x.options.Force, "force", "let the backup's version win, also for buckets")
 	c.boolFlag(&x.options.DryRun, "dry-run", "show what would change, but change nothing")
 	return func(ctx context.Context) error {
-		if len(c.words) == 0 || len(c.words) > 1 && !fromDirs {
+		if len(c.words) == 0 || len(c.words) > 1 && !x.fromDirs {
 			return c.wrongArguments("one FILE, or --buckets and directories")
 		}
-		if fromDirs && slices.ContainsFunc(x.only, func(k backup.Kind) bool { return k != backup.KindBuckets }) {
+		if x.fromDirs && slices.ContainsFunc(x.only, func(k backup.Kind) bool { return k != backup.KindBuckets }) {
 			return errors.New("with --buckets, --only can name nothing but buckets")
 		}
 		c.server.beginBatch()
-		if fromDirs {
+		if x.fromDirs {
 			return x.run(ctx, func(use func(backup.Part) error) error {
 				return backup.ReadDirs(c.words, time.Now().UnixNano(), use)
 			})
@@ -134,7 +135,7 @@ func fileSource(file *os.File) partSource {
 
 // run reads the source twice: to check it, and to send it.
 func (x *restoreRun) run(ctx context.Context, source partSource) error {
-	var checked, sent tally
+	var checked tally
 	err := source(func(p backup.Part) error {
 		defer x.progress.show("checking", &checked)
 		return errors.Join(checked.add(p), ctx.Err())
@@ -143,15 +144,7 @@ func (x *restoreRun) run(ctx context.Context, source partSource) error {
 		err = x.probe(ctx, checked.buckets > 0 && x.restores(backup.KindBuckets))
 	}
 	if err == nil {
-		err = source(func(p backup.Part) error {
-			if !x.restores(p.Kind) {
-				return nil
-			}
-			defer x.progress.show("restoring", &sent)
-			// Buckets are not sent again, because the node itself waits for the owners of slots.
-			q := request{changes: !x.options.DryRun, retry: p.Kind != backup.KindBuckets}
-			return errors.Join(x.put(ctx, q, p), sent.add(p))
-		})
+		err = x.send(ctx, source)
 	}
 	x.progress.clear()
 	total := x.result.Total()
@@ -169,6 +162,40 @@ func (x *restoreRun) run(ctx context.Context, source partSource) error {
 	if err = fmt.Errorf("%d cannot be restored; see above", total.Refused); changed {
 		return unfinishedError{err}
 	}
+	return err
+}
+
+// send sends the chosen parts one by one, with the counts and grants in the buckets that the cluster's policies have.
+func (x *restoreRun) send(ctx context.Context, source partSource) error {
+	var sent tally
+	var leftOut backup.Report
+	mover := backup.Mover{
+		Force: x.options.Force, Now: time.Now().UnixNano(), Bounds: anyBounds(), Report: &leftOut,
+		View: new(policy.View), SkipPolicies: !x.restores(backup.KindPolicies), FromDirs: x.fromDirs,
+		Use: func(p backup.Part) error {
+			defer x.progress.show("restoring", &sent)
+			// Buckets are not sent again, because the node itself waits for the owners of slots.
+			q := request{changes: !x.options.DryRun, retry: p.Kind != backup.KindBuckets}
+			return errors.Join(x.put(ctx, q, p), sent.add(p))
+		},
+	}
+	stored, err := x.server.policies(ctx)
+	if err != nil {
+		return err
+	}
+	mover.View = mover.View.Set(stored...)
+	err = source(func(p backup.Part) error {
+		if !x.restores(p.Kind) && p.Kind != backup.KindPolicies {
+			return nil
+		}
+		return mover.Add(p)
+	})
+	if err == nil {
+		err = mover.End()
+	}
+	x.result.Add(&leftOut)
+	x.progress.clear()
+	printLines(x.Stdout, leftOut.Notes)
 	return err
 }
 
