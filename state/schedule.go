@@ -66,7 +66,12 @@ func (sc *Schedules) reschedule(sl *slot, e *entry, seen seenView, now int64) {
 	if e.kind() != bucketKind || sc.specs.at(e.bits).Algorithm != limit.FixedWindow || seen.at != 0 && e.charged(now) >= seen.at {
 		return
 	}
-	if spec, _, ok := seen.view.Schedule(e.key(), now); ok && limit.Reschedules(*sc.specs.at(e.bits), spec) && !sc.specs.nearlyFull() {
+	stored := sc.specs.at(e.bits)
+	spec, _, charged := seen.view.Schedule(e.key(), now)
+	if !charged {
+		spec, _ = seen.view.ScheduleOfLeft(e.key(), *stored, now)
+	}
+	if limit.Reschedules(*stored, spec) && !sc.specs.nearlyFull() {
 		sc.store.Accounts.edit(new(sc.store.locateEntry(sl, e)), now, func(a *loaded) { a.Reschedule(spec) })
 	}
 }

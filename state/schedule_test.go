@@ -103,6 +103,25 @@ func TestVisitSparesNewerBuckets(t *testing.T) {
 	}
 }
 
+// A backup does not say since when a billing date applies, so a bucket without a policy must follow it first too.
+func TestBackupOfLeftBucketHasTheClientsWindows(t *testing.T) {
+	q := &monthlyQuota{t: t, s: newStore(t, func(c *Config) { c.Collect = ForReplica }), view: new(policy.View)}
+	q.s.UsePolicies(func() *policy.View { return q.view })
+	q.anchor("2027-01-01T12:00")
+	q.decide(100, january(5))
+	q.view = q.view.Delete("p")
+	q.anchorClient("2027-01-10T12:00", january(6))
+	var used []int64
+	q.s.RecordsAt(0, 0, january(20), func(_ int64, records []Record) {
+		for _, r := range records {
+			used = append(used, limit.Used(r.Spec, &r.Bucket, january(20)))
+		}
+	})
+	if len(used) != 1 || used[0] != 0 {
+		t.Errorf("the backup has the counts %v, want one whose window has ended on January 10", used)
+	}
+}
+
 func TestFollowSchedules(t *testing.T) {
 	// The client uses all units on January 5. Each case ends on January 20.
 	for name, test := range map[string]struct {
