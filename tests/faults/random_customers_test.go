@@ -41,12 +41,12 @@ func openOffice(r *randomRun, seed uint64) *office {
 	first := r.Nodes[0]
 	records := "client,tier,anchor,api_key_hash\n"
 	for _, p := range o.plans {
-		first.Do(r.t, p.command(p.words))
+		first.Do(r.t, p.command())
+		p.stored = o.storedPolicy(first, p)
 		for i := range map[bool]int{false: customersPerPlan, true: busyPerPlan}[p.busy] {
-			a := &account{name: fmt.Sprintf("%d-%s-%d", i, p.name, seed), plan: p, date: never(), stranger: p.busy && i%2 == 1}
+			a := o.addAccount(p, i)
 			anchor := ""
-			if p.words == monthly && !a.stranger && i%4 == 0 {
-				a.date = o.secondsAhead(3, 25)
+			if a.date.Before(never()) {
 				anchor = anchorAt(a.date)
 			}
 			switch {
@@ -54,9 +54,6 @@ func openOffice(r *randomRun, seed uint64) *office {
 				records += fmt.Sprintf("%d-holder,%s,,%s\n", i/2, p.name, a.countByKey())
 			case !a.stranger:
 				records += fmt.Sprintf("%s,%s,%s,\n", a.name, p.name, anchor)
-			}
-			if r.ledger.accounts = append(r.ledger.accounts, a); !p.busy {
-				o.customers = append(o.customers, a)
 			}
 		}
 	}
@@ -66,20 +63,34 @@ func openOffice(r *randomRun, seed uint64) *office {
 	if q, output := o.subcommand(first, "policies apply", "--keep", servertest.WriteFile(r.t, "prices.yaml", priceList())); q.outcome != executed {
 		r.t.Fatal(output)
 	}
-	first.Do(r.t, (&plan{name: spareTier}).command(monthly))
+	first.Do(r.t, (&plan{name: spareTier, words: monthly}).command())
 	first.Do(r.t, "RL.POLICY.SET visitors ATTR kind visitor LIMIT 5 WINDOW 1d ONERROR closed")
 	harness.WaitPolicy(r.t, o.entrances, "visitors")
 	o.addKeys()
 	r.ask(first, r.ledger.accounts, func(a *account) (string, *entry) { return chargeOf(a, 1000+o.random.IntN(1000)) })
+	if switchesDates(seed) {
+		o.changeBillingDates()
+	}
 	return o
 }
 
-// secondsAhead returns a whole second that is between least and most seconds away.
-func (o *office) secondsAhead(least, most int) time.Time {
-	return time.Now().Truncate(time.Second).Add(time.Duration(least+1+o.random.IntN(most-least)) * time.Second)
+// addAccount adds the plan's client number i to the ledger. Two in five customers have no record yet, and neither has every
+// second busy client. Most of the others have a billing date that passes during the run.
+func (o *office) addAccount(p *plan, i int) *account {
+	a := &account{name: fmt.Sprintf("%d-%s-%d", i, p.name, o.seed), plan: p, date: never(), stranger: i%2 == 1}
+	if !p.busy {
+		a.stranger = i%5 == 1 || i%5 == 3
+		o.customers = append(o.customers, a)
+	}
+	if p.words == monthly && !a.stranger && i%5 != 2 {
+		a.date = o.secondsAhead(3, 25)
+		if switchesDates(o.seed) {
+			a.date, a.switches = a.date.Add(lastMinute), i%5 == 4
+		}
+	}
+	o.ledger.accounts = append(o.ledger.accounts, a)
+	return a
 }
-
-func anchorAt(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05") }
 
 // operations returns what the office can do. Each reports whether the cluster has accepted it.
 func (o *office) operations() []eventKind {
@@ -99,6 +110,8 @@ func (o *office) operations() []eventKind {
 		{"restore", 2, o.restore},
 		{"usage", 1, func() bool { return o.listUsage(false) }},
 		{"usage --previous", 1, func() bool { return o.listUsage(true) }},
+		{"RL.USAGE", 2, o.readSome},
+		{"other windows are refused", 1, o.tryOtherWindows},
 		{"mistake", 3, o.makeMistake},
 		{"undo", 3, o.undoOne},
 	}
@@ -172,59 +185,52 @@ func (o *office) settle() bool {
 	return o.ask(o.entrance(true), due, func(a *account) (string, *entry) {
 		e := &entry{action: settlement, units: o.cost(), reservation: o.reserved[a]}
 		delete(o.reserved, a)
-		return fmt.Sprintf("RL.CHECK %s %s ID %s END", a.name, costWords(e.units), e.reservation.id), e
+		return fmt.Sprintf("RL.CHECK %s %s ID %s END", a.sender(), costWords(e.units), e.reservation.id), e
 	})
 }
 
 // refund spares reservations, because it may return their units.
 func (o *office) refund() bool {
-	return o.ask(o.entrance(true), o.some(30, func(a *account) bool { return o.reserved[a] == nil }), func(a *account) (string, *entry) {
-		e := &entry{action: refund, units: o.cost()}
-		return fmt.Sprintf("RL.REFUND %s %d POLICY %s", a.name, e.units, a.policy()), e
+	n := o.entrance(true)
+	return o.ask(n, o.someAt(n, 30, func(a *account) bool { return o.reserved[a] == nil }), func(a *account) (string, *entry) {
+		policy, bucket := o.drawPolicy(a)
+		e := &entry{action: refund, units: o.cost(), bucket: bucket}
+		return fmt.Sprintf("RL.REFUND %s %d POLICY %s", a.name, e.units, policy), e
 	})
 }
 
 func (o *office) reset() bool {
-	return o.ask(o.entrance(false), o.some(15, anyone), func(a *account) (string, *entry) {
+	n := o.entrance(false)
+	return o.ask(n, o.someAt(n, 15, anyone), func(a *account) (string, *entry) {
 		delete(o.reserved, a)
-		return fmt.Sprintf("RL.RESET %s POLICY %s", a.name, a.policy()), &entry{action: reset}
+		policy, bucket := o.drawPolicy(a)
+		return fmt.Sprintf("RL.RESET %s POLICY %s", a.name, policy), &entry{action: reset, bucket: bucket}
 	})
 }
 
-// resetByCommand prefers a customer whose count a mistake hides.
+// resetByCommand prefers a customer with a mistake.
 func (o *office) resetByCommand() bool {
-	chosen := append(o.some(1, func(a *account) bool { return a.openMistake() != nil }), o.some(1, anyone)...)
+	n := o.entrance(false)
+	chosen := append(o.someAt(n, 1, func(a *account) bool { return a.openMistake() != nil }), o.someAt(n, 1, anyone)...)
 	if len(chosen) == 0 {
 		return false
 	}
 	a := chosen[0]
 	delete(o.reserved, a)
-	q, _ := o.subcommand(o.entrance(false), "reset", a.name, "--policy", a.policy())
-	o.ledger.enter(a, &entry{request: q, action: reset})
+	policy, bucket := o.drawPolicy(a)
+	q, _ := o.subcommand(n, "reset", a.name, "--policy", policy)
+	o.ledger.enter(a, &entry{request: q, action: reset, bucket: bucket})
 	return q.outcome == executed
 }
 
-// grant spares customers with wrong windows, with which a grant would end.
 func (o *office) grant() bool {
-	chosen := o.some(3, func(a *account) bool { return a.openMistake() == nil || a.openMistake().moves })
+	n := o.entrance(false)
 	defer func() { <-time.After(spreadsWithin) }()
-	return o.ask(o.entrance(false), chosen, func(a *account) (string, *entry) {
-		e := &entry{action: grant, units: o.cost()}
-		return fmt.Sprintf("RL.GRANT %s %d POLICY %s", a.name, e.units, a.policy()), e
+	return o.ask(n, o.someAt(n, 3, anyone), func(a *account) (string, *entry) {
+		policy, bucket := o.drawPolicy(a)
+		e := &entry{action: grant, units: o.cost(), bucket: bucket}
+		return fmt.Sprintf("RL.GRANT %s %d POLICY %s", a.name, e.units, policy), e
 	})
-}
-
-// setBillingDates gives some customers their first billing date, which passes soon.
-func (o *office) setBillingDates() bool {
-	chosen := o.some(10, func(a *account) bool { return a.date.Equal(never()) && a.openMistake() == nil })
-	date := o.secondsAhead(1, 4)
-	q, _ := o.importRecords(o.entrance(false), column("anchor", chosen, anchorAt(date)))
-	if q.outcome != refused {
-		for _, a := range chosen {
-			a.date, a.dateSetBy = date, &q
-		}
-	}
-	return q.outcome == executed
 }
 
 // column returns a file that gives all accounts one value.
@@ -234,31 +240,6 @@ func column(name string, accounts []*account, value string) string {
 		file += a.name + "," + value + "\n"
 	}
 	return file
-}
-
-// readAll notes what RL.USAGE shows of every account. No counts may be awaited.
-func (o *office) readAll(n *harness.Node) {
-	c := harness.Dial(o.t, clientAddr(n), nil)
-	for _, a := range o.ledger.accounts {
-		<-time.After(time.Microsecond)
-		if a.isOfKey() {
-			a.readings = append(a.readings, o.readKey(c, a))
-			continue
-		}
-		begun := time.Now()
-		reply := c.Do(o.t, "RL.USAGE "+a.sender()+" PREVIOUS")
-		current, previous, found := strings.Cut(reply, " previous ")
-		if !found {
-			o.t.Fatalf("RL.USAGE %s: %s", a.name, reply)
-		}
-		o.expectOver(a, current)
-		o.expectOver(a, previous)
-		at, by := period{begun, time.Now()}, "RL.USAGE"
-		a.readings = append(a.readings,
-			&reading{period: at, by: by, units: int(harness.NumberAfter(current, " used :"))},
-			&reading{period: at, by: by, units: int(harness.NumberAfter(current, " limit :")) - a.plan.limit(), granted: true},
-			&reading{period: at, by: by, units: int(harness.NumberAfter(previous, " used :")), previous: true})
-	}
 }
 
 // ask sends a pipeline with one command for each account, and enters the outcomes. It reports whether one was executed.
@@ -273,9 +254,10 @@ func (r *randomRun) ask(n *harness.Node, accounts []*account, prepare func(*acco
 	replies, err := exchange(r.t, n, commands...)
 	for i, e := range entries {
 		e.request = request{period{sent, time.Now()}, n.Name, outcomeOf(replies[min(i, len(replies)):], err)}
+		if e.bucket == "" && e.outcome != refused && e.outcome != unanswered {
+			e.bucket = accounts[i].plan.bucketIn(replies[i])
+		}
 		switch {
-		case e.outcome == executed && e.action == refund:
-			e.refunded = int(harness.NumberAfter(replies[i], "[:"))
 		case e.outcome == executed && e.action == charge && accounts[i].isOfKey():
 			e.outcome = outcomeOfAllow(replies[i])
 		case e.outcome == executed && e.atDoor && strings.HasPrefix(replies[i], fmt.Sprintf("[:0 :%d ", doorLimit)):

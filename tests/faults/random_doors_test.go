@@ -57,7 +57,6 @@ func (j *judge) untilGivenBack(s step) step {
 	s.to = j.linksGoodFrom(s.to.Add(roundTrip))
 	// Unpaid units that reach a new owner rule out the give-backs of their bucket.
 	lost := j.disturbed(s.period) || !j.servedThroughout(period{s.from.Add(-reconnectsWithin), s.to})
-	forgotten := j.ownerCrashed(period{s.from, j.savedAfter(s.to)}) || j.mayBeOnOneCopy(s.period) || j.oldCopyMayReturn(s.period)
-	s.passes = !lost && !forgotten
+	s.passes = !lost && !j.mayForget(s.period)
 	return s.only(giveBack)
 }

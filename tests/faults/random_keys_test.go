@@ -18,9 +18,9 @@ const keysWithLimits = 5
 // keyPlans returns the limits. Their windows differ, so no bucket inherits units.
 func keyPlans() []*plan {
 	return []*plan{
-		{keyDays: 366, words: "ALGO token-bucket"},
-		{keyDays: 100, words: "ALGO fixed-window"},
-		{keyDays: 30, words: "ALGO sliding-window"},
+		{name: "key", keyDays: 366, words: "ALGO token-bucket"},
+		{name: "key", keyDays: 100, words: "ALGO fixed-window"},
+		{name: "key", keyDays: 30, words: "ALGO sliding-window"},
 	}
 }
 
@@ -87,7 +87,7 @@ func (o *office) resetKey() bool {
 func (o *office) readKey(c *harness.Client, a *account) *reading {
 	begun := time.Now()
 	remaining := harness.NumberAfter(c.Do(o.t, a.allow(0)), fmt.Sprintf("[:1 :%d :", planLimit))
-	return &reading{period: period{begun, time.Now()}, by: "RL.ALLOW", units: planLimit - int(remaining)}
+	return &reading{period: period{begun, time.Now()}, by: "RL.ALLOW", bucket: a.plan.name, units: planLimit - int(remaining)}
 }
 
 // nameInBackup returns the key of a record. For the bucket of an RL.ALLOW key, it has the window in place of the

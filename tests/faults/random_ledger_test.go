@@ -65,11 +65,11 @@ type entry struct {
 
 	action action
 	units  int
+	bucket string // the name of the one that the request or its reply has selected, or ""
 
 	id          string   // of a charge that is a reservation
 	atDoor      bool     // of a charge: the request has a second limit, which may deny it
 	returned    bool     // of a charge: its node reports that all its give-backs have arrived
-	refunded    int      // of a refund: the units that its reply names
 	reservation *entry   // of a settlement
 	once        string   // of a charge: the ID that all its attempts send with ONCE
 	source      *reading // of a restore: what the backup has
@@ -77,8 +77,9 @@ type entry struct {
 
 // figure names one of the numbers of an account.
 type figure struct {
-	window  int  // 0 until the account's billing date, and then 1
-	granted bool // the units of the grant, and not the used ones
+	bucket  string // one of account.buckets
+	window  int    // 0 until the account's billing date, and then 1
+	granted bool   // the units of the grant, and not the used ones
 }
 
 // reading is a number that the cluster has reported.
@@ -86,20 +87,22 @@ type reading struct {
 	period
 
 	by       string
+	bucket   string
 	previous bool
 	granted  bool
 	units    int
 }
 
-// account is one client's quota.
+// account is one client's quota. A mistake lets it count in another bucket.
 type account struct {
 	name     string
 	plan     *plan
-	stranger bool   // it has no record
+	stranger bool   // it has no record at first
 	key      string // the API key whose bucket it is, if its plan is byKey
 
 	date      time.Time // the one billing date that can pass during a run, or never
-	dateSetBy *request  // nil if the record was created with it
+	dateSetBy *request  // the import that has created its record during the run, or nil
+	switches  bool      // another billing date applies once date has passed
 	mistakes  []*mistake
 
 	entries  []*entry
@@ -307,7 +310,7 @@ func (b *bounds) narrow(a *attempt) {
 
 // figureOf returns what a reading is about. It is false if that is not certain, or not in the ledger.
 func (a *account) figureOf(r *reading) (_ figure, ok bool) {
-	f := figure{window: a.windowAt(r.from), granted: r.granted}
+	f := figure{bucket: r.bucket, window: a.windowAt(r.from), granted: r.granted}
 	ok = f.window == a.windowAt(r.to)
 	if r.previous {
 		f.window--
@@ -319,10 +322,11 @@ func (a *account) figureOf(r *reading) (_ figure, ok bool) {
 func (l *quotaLedger) audit(h *history, results *results) (wrong []string) {
 	for _, a := range l.accounts {
 		j := h.judge(a)
+		wrong = append(wrong, j.strayRequests()...)
 		all := j.steps()
 		for _, r := range a.readings {
 			f, ok := a.figureOf(r)
-			if !ok || j.mistakeDuring(r.period) != nil {
+			if !ok {
 				continue
 			}
 			steps := stepsFor(all, f, r.period)
@@ -346,15 +350,15 @@ func (l *quotaLedger) audit(h *history, results *results) (wrong []string) {
 func (j *judge) describe(r *reading, b bounds) string {
 	var text strings.Builder
 	what := map[bool]string{false: "used", true: "granted"}[r.granted] + map[bool]string{true: " in the previous window"}[r.previous]
-	fmt.Fprintf(&text, "%s: %s at %s shows %d units %s, want %d to %d", j.name, r.by, r.period, r.units, what, b.least, b.most)
+	fmt.Fprintf(&text, "%s in %s: %s at %s shows %d units %s, want %d to %d", j.name, r.bucket, r.by, r.period, r.units, what, b.least, b.most)
 	if j.date.Before(never()) {
-		fmt.Fprintf(&text, "\n  billing date %s, set by %v", clockTime(j.date), j.dateSetBy)
+		fmt.Fprintf(&text, "\n  billing date %s, set by %v, followed by another: %t", clockTime(j.date), j.dateSetBy, j.switches)
 	}
 	for _, s := range j.service {
 		fmt.Fprintf(&text, "\n  %s served by %s", s.period, s.node)
 	}
 	for _, m := range j.mistakes {
-		fmt.Fprintf(&text, "\n  %s %s", period{m.made.from, m.undone.to}, m.name)
+		fmt.Fprintf(&text, "\n  %s: made %v, undone %v", m.name, m.made, m.undone)
 	}
 	for _, e := range j.entries {
 		var rules strings.Builder
@@ -368,7 +372,7 @@ func (j *judge) describe(r *reading, b bounds) string {
 		}
 		routine := e.units == 1 && (b.most-r.units > 50 || e.outcome == executed && rules.Len() == 0)
 		if !e.from.After(r.to) && !routine {
-			fmt.Fprintf(&text, "\n  %s %s %d through %s: %s%s", e.period, e.action, e.units, e.via, e.outcome, &rules)
+			fmt.Fprintf(&text, "\n  %s %s %d in %q through %s: %s%s", e.period, e.action, e.units, e.bucket, e.via, e.outcome, &rules)
 		}
 	}
 	return text.String()

@@ -3,6 +3,7 @@ package faults_test
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -11,19 +12,20 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-// mistake is a wrong change of a plan or of some records. After its undo, the counts must be as without it.
+// mistake is a wrong change of a plan or of some records. Its undo restores only the configuration, so all units stay
+// in the bucket that was charged. A wrong billing date changes no count.
 type mistake struct {
 	name     string
 	accounts []*account
-	moves    bool // it selects another bucket, and not other windows
-	shortens bool // its windows are not those of a quota
-
-	subject string // a policy or client in whose history it is
-	policy  string // that of its accounts meanwhile, unless it is their plan's
+	subject  string // a policy or client in whose history it is
+	bucket   string // that of its accounts meanwhile, or "" for a wrong billing date
+	version  int64  // of the wrong policy, if that is confirmed
 
 	made, undone request
-	leavesGrants bool // the plan of the undo has a note about a grant
 }
+
+// ofPolicy reports whether m has given a plan another BUCKET.
+func (m *mistake) ofPolicy() bool { return m.bucket != "" && m.bucket != spareTier }
 
 // openMistake returns the account's mistake that is not undone yet, or nil.
 func (a *account) openMistake() *mistake {
@@ -38,8 +40,8 @@ func (a *account) policy() string {
 	switch m := a.openMistake(); {
 	case m != nil && m.isUnconfirmed():
 		return ""
-	case m != nil && m.policy != "":
-		return m.policy
+	case m != nil && m.bucket == spareTier:
+		return spareTier
 	}
 	return a.plan.name
 }
@@ -54,28 +56,21 @@ func (o *office) makeMistake() bool {
 	if len(free) == 0 {
 		return false
 	}
-	p, few := free[0].plan, free[:min(len(free), 25)]
+	p := free[0].plan
 	whole := slices.DeleteFunc(slices.Clone(free), func(a *account) bool { return a.plan != p })
-	o.serial++
-	kind := o.random.IntN(5)
+	kind := o.random.IntN(4)
 	if len(whole) < customersPerPlan {
 		kind %= 2
 	}
 	var m *mistake
 	switch n := o.entrance(false); kind {
 	case 0:
-		m = o.importWrongly(n, few, "tier", spareTier)
-		m.moves, m.policy = true, spareTier
+		m = o.importWrongly(n, free, "tier", spareTier)
+		m.bucket = spareTier
 	case 1:
-		m = o.importWrongly(n, few, "anchor", anchorAt(o.secondsAhead(0, 2).AddDate(-o.serial, 0, 0)))
-	case 2:
-		m = o.setWrongly(n, whole, fmt.Sprint(monthly, " BUCKET wrong", o.serial))
-		m.moves = true
-	case 3:
-		m = o.setWrongly(n, whole, "ALGO fixed-window WINDOW 1s")
-		m.shortens = true
-	case 4:
-		m = o.setWrongly(n, whole, monthly+" ZONE Asia/Tokyo")
+		m = o.importWrongDate(n, free)
+	default:
+		m = o.setWrongBucket(n, whole)
 	}
 	if m.made.outcome == refused {
 		return false
@@ -88,20 +83,63 @@ func (o *office) makeMistake() bool {
 	return m.made.outcome == executed
 }
 
+// importWrongly changes the records of some of the accounts. It creates none.
 func (o *office) importWrongly(n *harness.Node, accounts []*account, field, value string) *mistake {
-	m := &mistake{name: "wrong " + field + " " + value, accounts: accounts, subject: accounts[0].name}
-	m.made, _ = o.importRecords(n, column(field, accounts, value))
+	accounts = slices.DeleteFunc(accounts, func(a *account) bool { return !a.hasRecord() })
+	if len(accounts) == 0 {
+		return &mistake{made: request{outcome: refused}}
+	}
+	m := &mistake{name: "wrong " + field + " " + value, accounts: accounts[:min(len(accounts), 25)], subject: accounts[0].name}
+	m.made, _ = o.importRecords(n, column(field, m.accounts, value))
 	return m
 }
 
-func (o *office) setWrongly(n *harness.Node, accounts []*account, words string) *mistake {
+func (o *office) setWrongBucket(n *harness.Node, accounts []*account) *mistake {
 	p := accounts[0].plan
-	m := &mistake{name: p.command(words), accounts: accounts, subject: p.name}
-	o.note("%s through %s", m.name, n.Name)
-	sent := time.Now()
-	replies, err := exchange(o.t, n, m.name)
-	m.made = request{period{sent, time.Now()}, n.Name, outcomeOf(replies, err)}
+	m := &mistake{accounts: accounts, subject: p.name, bucket: p.wrongBucket()}
+	m.name = p.commandWith(p.words, fmt.Sprint(wrongOverage)) + " BUCKET " + m.bucket
+	var reply string
+	m.made, reply = o.setPolicy(n, m.name)
+	if m.made.outcome == executed {
+		m.version, p.lastMistake = harness.NumberAfter(reply, ":"), m
+	}
 	return m
+}
+
+func (o *office) setPolicy(n *harness.Node, command string) (_ request, reply string) {
+	sent := time.Now()
+	replies, err := exchange(o.t, n, command)
+	o.note("%s through %s, since %s: %q, %v", command, n.Name, clockTime(sent), replies, err)
+	return request{period{sent, time.Now()}, n.Name, outcomeOf(replies, err)}, strings.Join(replies, "")
+}
+
+// tryOtherWindows tries to change what the used bucket of a plan counts. It reports whether the refusal names the remedy.
+func (o *office) tryOtherWindows() bool {
+	chosen := o.some(1, func(a *account) bool { return o.bucketOf(a.plan) == a.plan.name })
+	if len(chosen) == 0 {
+		return false
+	}
+	p := chosen[0].plan
+	command := pick(o.random, []string{
+		p.commandWith("ALGO fixed-window WINDOW 1d", p.overage),
+		p.commandWith(monthly+" ZONE Asia/Tokyo", p.overage),
+		p.commandWith(monthly+" ANCHOR 2000-01-15", p.overage),
+		p.commandWith(monthly+" PER client,region", p.overage),
+		p.commandWith(monthly+" PREFIX4 24", p.overage),
+		(&plan{name: p.name}).commandWith("ALGO fixed-window WINDOW 1s", ""),
+		(&plan{name: p.name}).commandWith("ALGO sliding-window WINDOW 30d", ""),
+	})
+	q, reply := o.setPolicy(o.entrance(false), command+pick(o.random, []string{"", " BUCKET " + p.name}))
+	if q.outcome == executed {
+		o.t.Errorf("at %s, %s has accepted %s", q.period, q.via, command)
+	}
+	return strings.Contains(reply, "BUCKET")
+}
+
+// storedPolicy returns what RL.POLICY.GET shows, without the version.
+func (o *office) storedPolicy(n *harness.Node, p *plan) string {
+	reply, _ := o.send(n, "RL.POLICY.GET "+p.name) // the caller compares it
+	return regexp.MustCompile(`version :\d+`).ReplaceAllString(reply, "")
 }
 
 // undoOne first makes a mistake if there is none. It leaves an unconfirmed change alone, because that may still arrive.
@@ -113,11 +151,16 @@ func (o *office) undoOne() bool {
 	return len(confirmed) > 0 && o.undo(o.entrance(false), pick(o.random, confirmed))
 }
 
-// undoAll needs a healed cluster.
+// undoAll needs a healed cluster. It also finds a change of windows that was stored without a reply.
 func (o *office) undoAll(n *harness.Node) {
 	for len(o.open) > 0 {
 		if m := o.open[0]; !o.undo(n, m) {
 			o.t.Fatalf("the healed cluster does not undo %s", m.name)
+		}
+	}
+	for _, p := range o.plans {
+		if stored := o.storedPolicy(n, p); stored != p.stored {
+			o.t.Errorf("after all undos, a policy is %s, want %s", stored, p.stored)
 		}
 	}
 }
@@ -136,10 +179,7 @@ func (o *office) undo(n *harness.Node, m *mistake) bool {
 	q := request{period{begun, time.Now()}, n.Name, executed}
 	switch {
 	case last >= 0 && !strings.HasPrefix(changes[last].Action, "undo"):
-		var output string
-		q, output = o.subcommand(n, "undo", fmt.Sprint(changes[last].ID))
-		_, notes, _ := strings.Cut(output, "Note: ")
-		m.leavesGrants = m.leavesGrants || strings.Contains(notes, "grant")
+		q, _ = o.subcommand(n, "undo", fmt.Sprint(changes[last].ID))
 	case !m.isUnconfirmed():
 		o.t.Errorf("the history of %s lacks %s, or it was undone although that was refused: %+v", m.subject, m.name, changes)
 	}
@@ -182,7 +222,7 @@ func (o *office) expectResetsRecorded(changes []adminapi.Change, listed time.Tim
 				continue
 			}
 			before := instant(e.from.Add(-time.Nanosecond))
-			if boundsOf(stepsFor(j.steps(), figure{window: a.windowAt(e.to)}, before), before, "").least > 0 {
+			if boundsOf(stepsFor(j.steps(), figure{bucket: e.bucket, window: a.windowAt(e.to)}, before), before, "").least > 0 {
 				due = append(due, e.period)
 			}
 		}

@@ -2,7 +2,6 @@ package faults_test
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/rlserver/rlserver/client"
 	"github.com/rlserver/rlserver/tests/harness"
@@ -17,6 +16,9 @@ type plan struct {
 	overage string // with it, the limit is so low that every client soon exceeds it
 	byKey   bool   // each account is one API key, and two of them have one record
 	keyDays int    // if set, the plan is no policy, but a limit of RL.ALLOW with a window of that many days
+
+	stored      string   // the policy as RL.POLICY.GET has first shown it, without its version
+	lastMistake *mistake // the last wrong BUCKET that was confirmed
 }
 
 const (
@@ -24,6 +26,8 @@ const (
 	planLimit = 50_000
 	lowLimit  = 1500
 	spareTier = "spare" // only a mistake puts customers there
+
+	wrongOverage = 60_000 // comes with a wrong BUCKET, so that a decision tells which bucket it has charged
 
 	customersPerPlan = 40
 	busyPerPlan      = 6 // half of them are strangers
@@ -51,17 +55,16 @@ func (p *plan) limit() int {
 	return planLimit
 }
 
-// command returns the command that sets the plan's policy with other words.
-func (p *plan) command(words string) string {
+// command returns the command that sets the plan's policy.
+func (p *plan) command() string { return p.commandWith(p.words, p.overage) + " BUCKET " + p.name }
+
+// commandWith is command with other words and another overage, and without BUCKET.
+func (p *plan) commandWith(words, overage string) string {
 	fallback := map[bool]string{false: "closed", true: "open"}[p.open]
-	limit := fmt.Sprint(planLimit)
-	if p.overage != "" && strings.Contains(words, monthly) { // a short window can have none
-		limit = fmt.Sprint(lowLimit, " OVERAGE ", p.overage)
+	if overage != "" {
+		words += " OVERAGE " + overage
 	}
-	if !strings.Contains(words, "BUCKET") { // the model has one bucket for each plan
-		words += " BUCKET " + p.name
-	}
-	return fmt.Sprintf("RL.POLICY.SET %s TIER %[1]s LIMIT %s COST price ONERROR %s %s", p.name, limit, fallback, words)
+	return fmt.Sprintf("RL.POLICY.SET %s TIER %[1]s LIMIT %d COST price ONERROR %s %s", p.name, p.limit(), fallback, words)
 }
 
 // priceList returns a policy file in which the path /item/N costs N.
@@ -96,13 +99,13 @@ func (a *account) sender() string {
 	return a.name + " TIER " + a.plan.name
 }
 
-// bucket returns the key of the account's bucket, as policy/DESIGN.md describes it.
-func (a *account) bucket() string {
+// keyIn returns the key that the account has in the bucket with a name, as policy/DESIGN.md describes it.
+func (a *account) keyIn(bucket string) string {
 	if a.isOfKey() {
 		return fmt.Sprint(a.name, " ", a.plan.keyDays) // see nameInBackup
 	}
 	per := map[bool]string{false: "client", true: "api_key"}[a.key != ""]
-	return fmt.Sprintf("%c%s\x01%c%s%c%s", len(a.plan.name), a.plan.name, len(per), per, len(a.name), a.name)
+	return fmt.Sprintf("%c%s\x01%c%s%c%s", len(bucket), bucket, len(per), per, len(a.name), a.name)
 }
 
 // expectOver checks that one window in a reply of RL.USAGE has all units beyond its limit as over.

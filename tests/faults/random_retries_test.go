@@ -30,7 +30,7 @@ func (o *office) retry() bool {
 	return accepted
 }
 
-// retriedSteps returns one step for all attempts of a charge with ONCE, in each window that they may have met.
+// retriedSteps returns one step for all attempts of a charge with ONCE, in each bucket and window that they may have met.
 func (j *judge) retriedSteps() (all []step) {
 	attempts := map[string][]step{}
 	var ids []string
@@ -40,20 +40,23 @@ func (j *judge) retriedSteps() (all []step) {
 		}
 	}
 	for _, id := range slices.Compact(ids) {
-		if len(attempts[id]) > 1 && j.mistakeDuring(asOne(attempts[id]).period) != nil { // as with a reservation, the ID may be elsewhere
-			for _, s := range attempts[id][1:] {
-				all = append(all, s.only(duringMistake))
-			}
+		for _, bucket := range j.buckets() {
+			inBucket := slices.DeleteFunc(slices.Clone(attempts[id]), func(s step) bool { return s.bucket != bucket })
+			all = append(all, oncePerWindow(inBucket)...)
 		}
-		for window := range 2 {
-			steps := slices.DeleteFunc(slices.Clone(attempts[id]), func(s step) bool { return s.window != window })
-			switch {
-			case len(steps) == 0:
-			case len(steps) < len(attempts[id]): // the billing date has passed meanwhile
-				all = append(all, asOne(steps).doubted(noReply))
-			default:
-				all = append(all, asOne(steps))
-			}
+	}
+	return all
+}
+
+func oncePerWindow(attempts []step) (all []step) {
+	for window := range 2 {
+		steps := slices.DeleteFunc(slices.Clone(attempts), func(s step) bool { return s.window != window })
+		switch {
+		case len(steps) == 0:
+		case len(steps) < len(attempts): // the billing date has passed meanwhile
+			all = append(all, asOne(steps).doubted(noReply))
+		default:
+			all = append(all, asOne(steps))
 		}
 	}
 	return all

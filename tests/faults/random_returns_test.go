@@ -2,6 +2,7 @@ package faults_test
 
 import (
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/rlserver/rlserver/tests/harness"
@@ -20,24 +21,28 @@ func (r *randomRun) loseAndReturnCounts() {
 	settle(r.t, r.Nodes...)
 	alive, dead := split(r.t, r.Nodes)
 	customers := slices.DeleteFunc(slices.Clone(r.office.customers), func(a *account) bool { return a.date.Before(never()) })
-	used := func() (sum int64) {
+	used := func() (sum int64, awaited int) {
 		for _, a := range customers {
-			sum += harness.NumberAfter(alive[0].Do(r.t, "RL.USAGE "+a.sender()), " used :")
+			reply, _ := r.send(alive[0], "RL.USAGE "+a.sender()) // after an error, the sum is too low
+			if strings.HasPrefix(reply, "-TRYAGAIN") {
+				awaited++
+			}
+			sum += harness.NumberAfter(reply, " used :")
 		}
-		return sum
+		return sum, awaited
 	}
-	want := used()
+	want, _ := used()
 	for _, n := range dead {
 		r.end(n, syscall.SIGKILL)
 	}
 	expectAllServed(r.t, alive...)
-	if used() == want {
+	if _, awaited := used(); awaited == 0 {
 		r.t.Fatal("no customer had both copies on the dead nodes")
 	}
 	r.ask(alive[0], customers, func(a *account) (string, *entry) { return chargeOf(a, 1) })
 	want += int64(len(customers))
 	r.repair()
-	if got := used(); got != want {
+	if got, _ := used(); got != want {
 		r.t.Errorf("the customers have %d used units after the return of both nodes, want %d", got, want)
 	}
 }

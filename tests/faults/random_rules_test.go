@@ -17,30 +17,21 @@ type rule string
 const (
 	noReply         rule = "no reply"
 	giveBack        rule = "give-back"
-	strayRefund     rule = "stray refund"
 	lastMoments     rule = "last moments"
 	awaitedUnits    rule = "awaited units"
 	outdatedCopy    rule = "outdated copy"
-	earlierReset    rule = "earlier reset"
 	removedNode     rule = "removed node"
 	unpaidUnits     rule = "unpaid units"
 	lostUnpaidUnits rule = "lost unpaid units"
 	lostReservation rule = "lost reservation"
 	evictedStranger rule = "evicted stranger"
 	missedDate      rule = "missed billing date"
-	disagreement    rule = "nodes disagree"
-	duringMistake   rule = "returned during a mistake"
-	unpaidInMistake rule = "unpaid during a mistake"
-	interruptedUndo rule = "interrupted undo"
-	movedUnits      rule = "moved units"
-	grantStays      rule = "grant stays behind"
 )
 
 func allRules() []rule {
 	return []rule{
-		noReply, giveBack, strayRefund, lastMoments, awaitedUnits, outdatedCopy, earlierReset, removedNode, unpaidUnits, lostUnpaidUnits,
-		lostReservation, evictedStranger, missedDate, disagreement, duringMistake, unpaidInMistake, interruptedUndo,
-		movedUnits, grantStays,
+		noReply, giveBack, lastMoments, awaitedUnits, outdatedCopy, removedNode, unpaidUnits, lostUnpaidUnits,
+		lostReservation, evictedStranger, missedDate,
 	}
 }
 
@@ -64,7 +55,6 @@ func TestRulesAreDocumented(t *testing.T) {
 
 const (
 	unsaved     = time.Second + 50*time.Millisecond // what a crash may lose: --sync, and one tick of the journal
-	followsUndo = time.Second                       // how long an owner may take to move the units of an undo
 	roundTrip   = 2 * time.Millisecond              // of a client's request that waits for no other node
 	givesUpLink = 2 * time.Second                   // how long a node may send requests on a link that is cut
 )
@@ -90,23 +80,49 @@ func (h *history) judge(a *account) *judge {
 func (j *judge) steps() (all []step) {
 	for _, e := range j.entries {
 		if e.once == "" {
-			all = slices.Concat(all, j.stepsOf(e), j.strayRefunds(e))
+			all = append(all, j.stepsOf(e)...)
 		}
 	}
 	all = append(all, j.retriedSteps()...)
-	hasPlan := j.plan.keyDays == 0 && len(j.mistakes) == 0
-	if j.stranger && !hasPlan {
-		all = append(all, step{period: period{j.flooded, never()}, operator: setTo, doubts: []rule{evictedStranger}})
+	for _, bucket := range j.buckets() {
+		all = append(all, j.lossesOf(bucket)...)
+	}
+	return all
+}
+
+// lossesOf returns the steps by which one of the account's buckets may lose all its units.
+func (j *judge) lossesOf(bucket string) (all []step) {
+	loss := step{figure: figure{bucket: bucket}, operator: setTo}
+	if since := j.unrankedSince(); since.Before(never()) {
+		loss.period = period{later(since, j.flooded), never()}
+		all = append(all, loss.only(evictedStranger))
 	}
 	for _, s := range j.service {
 		if j.mayLoseReturnedCopy(s.period) {
-			missing := step{period: period{s.to, j.completeAfter(s.to)}, operator: setTo, passes: true}.only(awaitedUnits)
-			inNextWindow := missing
-			inNextWindow.window = 1
-			all = append(all, missing, inNextWindow)
+			loss.period, loss.passes = period{s.to, j.completeAfter(s.to)}, true
+			for loss.window = 0; loss.window < 2; loss.window++ {
+				all = append(all, loss.only(awaitedUnits))
+			}
 		}
 	}
 	return all
+}
+
+// unrankedSince returns from when the account has had a bucket with neither a record nor a plan, or never.
+func (j *judge) unrankedSince() time.Time {
+	if j.isOfKey() {
+		return time.Time{}
+	}
+	recorded := never()
+	if j.dateSetBy != nil && j.dateSetBy.outcome == executed {
+		recorded = j.spreading(*j.dateSetBy).to
+	}
+	for _, m := range j.mistakes {
+		if j.stranger && m.ofPolicy() && m.made.from.Before(recorded) {
+			return m.made.from
+		}
+	}
+	return never()
 }
 
 // mayLoseReturnedCopy reports whether a node may have returned its copy to the owner that served during p, and that
@@ -117,7 +133,7 @@ func (j *judge) mayLoseReturnedCopy(p period) bool {
 	return returned && j.troubled(instant(p.to)) && j.copiedAfter(j.completeAfter(p.from)).After(p.to)
 }
 
-// stepsOf returns what a request may have changed, in each window that it may have met.
+// stepsOf returns what a request may have changed, in each bucket and window that it may have met.
 func (j *judge) stepsOf(e *entry) (all []step) {
 	s := step{period: e.period, expected: e.outcome == executed || e.outcome == fellBack}
 	arrived := e.to
@@ -132,17 +148,15 @@ func (j *judge) stepsOf(e *entry) (all []step) {
 	} else if !s.expected {
 		return nil
 	}
-	if slices.ContainsFunc(j.mistakes, func(m *mistake) bool { return j.mayStayInOtherBucket(e, m, arrived) }) {
-		s = s.doubted(disagreement)
+	for _, s.bucket = range j.bucketsOf(e, arrived) {
+		all = append(all, j.inWindows(e, s, arrived)...)
 	}
-	m := j.mistakeDuring(e.period)
-	if m != nil && m.moves && j.mayMissUndo(period{e.from, arrived}, m) {
-		s = s.doubted(interruptedUndo)
-	}
-	inWrongWindows := m != nil && !m.moves && e.outcome == fellBack
-	if inWrongWindows && m.shortens {
-		s = s.doubted(unpaidInMistake)
-	}
+	return all
+}
+
+// inWindows returns the effects of e, which has arrived by the given time, on each window of the bucket of s.
+func (j *judge) inWindows(e *entry, s step, arrived time.Time) (all []step) {
+	returnsUnits := e.action == settlement && e.units < e.reservation.units && s.bucket == e.reservation.bucket
 	for window := range 2 {
 		s := s
 		s.window = window
@@ -152,10 +166,7 @@ func (j *judge) stepsOf(e *entry) (all []step) {
 		case j.mayMissDate():
 			s.expected = s.expected && window == first
 			s = s.doubted(missedDate)
-		case inWrongWindows && first < j.windowAt(j.paidAfter(e.to)):
-			s.expected = s.expected && window == first
-			s = s.doubted(unpaidInMistake)
-		case window < first && e.action == settlement && e.units < e.reservation.units && j.windowAt(e.reservation.from) == window:
+		case window < first && returnsUnits && j.windowAt(e.reservation.from) == window:
 			if j.windowAt(e.reservation.to) != window {
 				s = s.doubted(noReply)
 			}
@@ -172,38 +183,19 @@ func (j *judge) stepsOf(e *entry) (all []step) {
 	return all
 }
 
-// mayNeedRefund reports whether e is a denied charge whose owner was late, or may have forgotten its TakeID.
-func (j *judge) mayNeedRefund(e *entry) bool {
-	denied := e.action == charge && e.outcome != executed && e.outcome != fellBack
-	return denied && (j.isUncertain(e) || e.atDoor && !j.untilGivenBack(step{period: e.period}).passes)
-}
-
-// mayChangeBeforeRefund reports whether something can have come between the charge e and its refund, or undone that.
-func (j *judge) mayChangeBeforeRefund(e *entry) bool {
-	p := period{e.from, j.paidAfter(e.to)}
-	lowers := func(other *entry) bool {
-		inEffect := period{other.from, j.linksGoodFrom(other.to)}
-		return (other.action == reset || other.action == refund || other.action == restore) && inEffect.overlaps(p)
-	}
-	return j.ownerCrashed(period{p.from, j.savedAfter(p.to)}) || j.mayBeOnOneCopy(p) || j.oldCopyMayReturn(p) ||
-		j.windowAt(p.from) != j.windowAt(p.to) || j.mayMissDate() || j.mistakeDuring(p) != nil || slices.ContainsFunc(j.entries, lowers)
-}
-
 // isCertainlyReturned reports whether a denied charge must cost nothing in the end, despite a bad link or a handover.
 func (j *judge) isCertainlyReturned(e *entry) bool {
-	return e.returned && e.outcome != unanswered && j.mayNeedRefund(e) && !j.mayChangeBeforeRefund(e)
+	denied := e.outcome == shutOut || e.outcome == turnedAway
+	if !e.returned || e.action != charge || !denied {
+		return false
+	}
+	mayBeLate := j.isUncertain(e) || e.atDoor && !j.untilGivenBack(step{period: e.period}).passes
+	return mayBeLate && !j.mayForget(period{e.from, j.paidAfter(e.to)})
 }
 
-// strayRefunds returns what the refund of a denied charge may take from a count that lacks the charge.
-func (j *judge) strayRefunds(e *entry) (all []step) {
-	if !j.mayNeedRefund(e) || !j.mayChangeBeforeRefund(e) {
-		return nil
-	}
-	s := step{period: period{e.from, j.paidAfter(e.to)}}.doing(subtract, e.units).only(strayRefund)
-	for s.window = j.windowAt(s.from); s.window <= j.windowAt(s.to); s.window++ {
-		all = append(all, s)
-	}
-	return all
+// mayForget reports whether a fault may have brought back a copy that lacks a give-back made during p.
+func (j *judge) mayForget(p period) bool {
+	return j.ownerCrashed(period{p.from, j.savedAfter(p.to)}) || j.mayBeOnOneCopy(p) || j.oldCopyMayReturn(p)
 }
 
 func (s step) doubted(r rule) step {
@@ -238,44 +230,29 @@ func (j *judge) isUncertain(e *entry) bool {
 
 // effectsOf returns what a request does if it is executed as s.
 func (j *judge) effectsOf(e *entry, s step) []step {
-	m := j.mistakeDuring(e.period)
 	switch e.action {
 	case charge:
 		return []step{s.doing(add, e.units)}
 	case reset:
-		if s.window == 0 && j.isResetAgainElsewhere(e) {
-			s = s.doubted(earlierReset)
-		}
 		return []step{s.doing(setTo, 0)}
 	case refund:
-		if m != nil && e.outcome == executed {
-			return []step{s.doing(subtract, e.refunded), s.doing(subtract, e.units-e.refunded).only(duringMistake)}
-		}
 		return []step{s.doing(subtract, e.units)}
 	case grant:
-		if s.granted = true; m != nil && m.leavesGrants {
-			s = s.doubted(grantStays)
-		}
+		s.granted = true
 		return []step{s.doing(setTo, e.units)}
 	case settlement:
 		return j.settled(e, s)
 	case restore:
-		return j.withMovedUnits(e, m, j.restored(e, s))
+		return j.restored(e, s)
 	}
 	panic(e.action)
 }
 
-// isResetAgainElsewhere reports whether the reset e came while units may have been awaited, and another one came in
-// the next window, after a further takeover.
-func (j *judge) isResetAgainElsewhere(e *entry) bool {
-	return j.completeAfter(e.from).Sub(e.from) > surveyEvery && slices.ContainsFunc(j.entries, func(next *entry) bool {
-		between := period{e.from, next.to}
-		return next.action == reset && j.windowAt(next.to) == 1 && j.troubled(between) && !j.servedThroughout(between)
-	})
-}
-
 // settled returns the difference between the true cost and the estimate. Only the window of the reservation gets units back.
 func (j *judge) settled(e *entry, s step) (all []step) {
+	if s.bucket != e.reservation.bucket { // the estimate stays where it was charged
+		return []step{s.doing(add, e.units)}
+	}
 	estimate := e.reservation.units
 	if s.window > j.windowAt(e.reservation.from) && !j.mayMissDate() {
 		estimate = min(estimate, e.units)
@@ -296,9 +273,6 @@ func (j *judge) settled(e *entry, s step) (all []step) {
 	if j.isUncertain(e) && slices.ContainsFunc(j.entries, erasesID) {
 		all = append(all, s.doing(add, estimate).only(noReply))
 	}
-	if j.mistakeDuring(inFlight) != nil {
-		all = append(all, s.doing(add, estimate).only(duringMistake))
-	}
 	return all
 }
 
@@ -315,22 +289,6 @@ func (j *judge) restored(e *entry, s step) []step {
 		return []step{s}
 	}
 	return nil
-}
-
-// withMovedUnits lets the undo of m add what was used in the wrong bucket to a count that e has restored meanwhile.
-func (j *judge) withMovedUnits(e *entry, m *mistake, restored []step) []step {
-	if m == nil || !m.moves || len(restored) == 0 {
-		return restored
-	}
-	s := restored[0].only(movedUnits)
-	inSameWindow := func(other step) bool { return other.window == s.window }
-	for _, used := range j.entries {
-		charges := used.action == charge || used.action == settlement
-		if charges && used.overlaps(period{m.made.from, e.to}) && slices.ContainsFunc(j.stepsOf(used), inSameWindow) {
-			s.units += used.units
-		}
-	}
-	return append(restored, s)
 }
 
 // withLosses adds the rules by which faults can take a step back, or hide it for a while.
@@ -441,33 +399,7 @@ func (j *judge) paidAfter(t time.Time) time.Time {
 	return never()
 }
 
-// mayMissDate reports whether the slot's owner may not have known a new billing date when that passed.
+// mayMissDate reports whether the slot's owner may not have known a new record when its billing date passed.
 func (j *judge) mayMissDate() bool {
 	return j.dateSetBy != nil && (j.dateSetBy.outcome == unanswered || !j.spreading(*j.dateSetBy).to.Before(j.date))
-}
-
-// mistakeDuring returns a mistake by which some node may have counted the account during p, or nil.
-func (j *judge) mistakeDuring(p period) *mistake {
-	for _, m := range slices.Backward(j.mistakes) {
-		if p.overlaps(period{m.made.from, j.spreading(m.undone).to}) {
-			return m
-		}
-	}
-	return nil
-}
-
-// mayMissUndo reports whether the result of m's undo, or a request during p that it should move, may have been on a
-// failed owner alone.
-func (j *judge) mayMissUndo(p period, m *mistake) bool {
-	awaited := j.mayBeOnOneCopy(p) && j.completeAfter(j.copiedAfter(p.to)).After(m.undone.from)
-	return awaited || j.mayBeOnOneCopy(period{m.undone.from, j.spreading(m.undone).to.Add(followsUndo)})
-}
-
-// mayStayInOtherBucket reports whether the node that got a request and the owner may have disagreed on its bucket.
-func (j *judge) mayStayInOtherBucket(e *entry, m *mistake, arrived time.Time) bool {
-	p := period{j.informedAt(e.request), arrived}
-	if e.outcome == fellBack {
-		p.to = j.paidAfter(e.to)
-	}
-	return m.moves && e.overlaps(period{m.made.from, never()}) && (p.overlaps(j.spreading(m.made)) || p.overlaps(j.spreading(m.undone)))
 }

@@ -35,10 +35,15 @@ func (o *office) importRecords(n *harness.Node, file string) (request, string) {
 	return o.subcommand(n, "clients import", servertest.WriteFile(o.t, "clients.csv", file))
 }
 
-// listUsage notes what rlserver usage shows of one plan. A client that it omits has used nothing.
+// listUsage notes what rlserver usage shows of one policy. A client that it omits has used nothing.
 func (o *office) listUsage(previous bool) bool {
-	p := pick(o.random, o.customers).plan
-	q, output := o.subcommand(o.entrance(false), "usage", p.name, "--format", "csv", fmt.Sprint("--previous=", previous))
+	n := o.entrance(false)
+	chosen := o.someAt(n, 1, anyone)
+	if len(chosen) == 0 {
+		return false
+	}
+	policy, bucket := o.drawPolicy(chosen[0])
+	q, output := o.subcommand(n, "usage", policy, "--format", "csv", fmt.Sprint("--previous=", previous))
 	if q.outcome != executed {
 		return false
 	}
@@ -52,8 +57,9 @@ func (o *office) listUsage(previous bool) bool {
 		used[row[0]] += units
 	}
 	for _, a := range o.customers {
-		if a.plan == p {
-			a.readings = append(a.readings, &reading{period: q.period, by: "rlserver usage", previous: previous, units: used[a.name]})
+		if slices.Contains(a.buckets(), bucket) {
+			r := &reading{period: q.period, by: "rlserver usage", bucket: bucket, previous: previous, units: used[a.name]}
+			a.readings = append(a.readings, r)
 		}
 	}
 	return true
@@ -63,11 +69,12 @@ func (o *office) listUsage(previous bool) bool {
 type savedBackup struct {
 	path     string
 	readings map[*account][]*reading
+	buckets  map[*plan]string // the results of bucketOf
 }
 
-// backup notes what a new backup has. One that was made during a mistake has wrong windows, and is never restored.
+// backup notes what a new backup has.
 func (o *office) backup() bool {
-	b := &savedBackup{path: filepath.Join(o.t.TempDir(), "backup"), readings: map[*account][]*reading{}}
+	b := &savedBackup{path: filepath.Join(o.t.TempDir(), "backup"), readings: map[*account][]*reading{}, buckets: map[*plan]string{}}
 	q, _ := o.subcommand(o.entrance(false), "backup", b.path)
 	if q.outcome != executed {
 		return false
@@ -77,13 +84,15 @@ func (o *office) backup() bool {
 		o.t.Error(err)
 	}
 	for _, a := range o.ledger.accounts {
-		b.readings[a] = []*reading{
-			{period: q.period, by: "a backup", units: current[a.bucket()]},
-			{period: q.period, by: "a backup", units: previous[a.bucket()], previous: true},
+		for _, bucket := range a.buckets() {
+			b.readings[a] = append(b.readings[a],
+				&reading{period: q.period, by: "a backup", bucket: bucket, units: current[a.keyIn(bucket)]},
+				&reading{period: q.period, by: "a backup", bucket: bucket, units: previous[a.keyIn(bucket)], previous: true})
 		}
 		a.readings = append(a.readings, b.readings[a]...)
+		b.buckets[a.plan] = o.bucketOf(a.plan)
 	}
-	if len(o.open) == 0 {
+	if o.knowsAllBuckets() {
 		o.backups = append(o.backups, b)
 	}
 	return true
@@ -125,6 +134,9 @@ func usedInBackup(path string, now time.Time) (current, previous map[string]int,
 
 // restore loads the buckets of a backup. They bring their own request IDs, so no earlier reservation is settled.
 func (o *office) restore() bool {
+	if !o.knowsAllBuckets() {
+		return false
+	}
 	b := pick(o.random, o.backups)
 	q, _ := o.subcommand(o.entrance(false), "restore", "--only", "buckets", b.path)
 	if q.outcome != refused {
@@ -132,8 +144,12 @@ func (o *office) restore() bool {
 	}
 	for a, readings := range b.readings {
 		for _, saved := range readings {
+			bucket := saved.bucket
+			if bucket == b.buckets[a.plan] { // the counts follow their policy
+				bucket = o.bucketOf(a.plan)
+			}
 			if saved.units > 0 {
-				o.ledger.enter(a, &entry{request: q, action: restore, units: saved.units, source: saved})
+				o.ledger.enter(a, &entry{request: q, action: restore, units: saved.units, bucket: bucket, source: saved})
 			}
 		}
 	}

@@ -41,10 +41,12 @@ const (
 // of some slots. Their nodes return after the takeover, and the counts must then be exact.
 //
 // The 120 customers use their quotas, retry with ONCE, settle reservations, and get refunds, grants, resets and billing dates that pass.
-// Two of their plans have overage, prices give some of the costs, and some busy clients count by API key. An operator
-// makes mistakes and undoes them, lists the usage, and backs up and restores. A bucket with PREFETCH, or in every third
-// schedule FAIR, must count every request that passed unless its owner has failed, and no more than those if nothing
-// has. Some keys of RL.ALLOW have three limits, and get refunds, resets and restores too.
+// Some get their first record during the run, and others a changed billing date that has waited for the end of their window.
+// Some plans have overage, prices give some of the costs, and some busy clients count by API key. An operator sets wrong
+// tiers, buckets and billing dates and undoes that, tries in vain to change the windows of a quota, lists the usage, and
+// backs up and restores. A bucket with PREFETCH, or in every third schedule FAIR, must count every request that passed
+// unless its owner has failed, and no more than those if nothing has. Some keys of RL.ALLOW have three limits, and get
+// refunds, resets and restores too.
 //
 // With -tags invariants, the nodes also panic if one starts to serve a slot that another may still serve, if a Raft
 // term falls, if members apply different entries at one index or differ in their state at every 16th, or if a count
@@ -204,7 +206,7 @@ func (r *randomRun) run() {
 	}
 }
 
-// readHealed undoes the remaining mistakes, and reads all accounts when every unit has arrived.
+// readHealed reads all accounts when every unit has arrived, before and after it undoes the remaining mistakes.
 func (r *randomRun) readHealed(members []*harness.Node) {
 	for _, n := range r.Nodes {
 		if !slices.Contains(members, n) {
@@ -212,10 +214,14 @@ func (r *randomRun) readHealed(members []*harness.Node) {
 		}
 	}
 	r.office.entrances = append(slices.Clone(members), r.gateway)
-	r.office.undoAll(members[0])
 	<-time.After(time.Second) // nodes send unpaid units four times per second
 	r.survey()
+	r.office.readMistaken(members[0])
+	r.office.undoAll(members[0])
 	r.office.readAll(members[0])
+	if !r.office.backup() { // it also has the buckets that no request reaches any more
+		r.t.Error("the healed cluster makes no backup")
+	}
 }
 
 // tour shows that the healed cluster accepts each kind of event, however few the seeds are.
