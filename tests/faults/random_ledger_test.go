@@ -350,7 +350,8 @@ func (l *quotaLedger) audit(h *history, results *results) (wrong []string) {
 func (j *judge) describe(r *reading, b bounds) string {
 	var text strings.Builder
 	what := map[bool]string{false: "used", true: "granted"}[r.granted] + map[bool]string{true: " in the previous window"}[r.previous]
-	fmt.Fprintf(&text, "%s in %s: %s at %s shows %d units %s, want %d to %d", j.name, r.bucket, r.by, r.period, r.units, what, b.least, b.most)
+	fmt.Fprintf(&text, "%s in %s: %s at %s shows ", j.name, r.bucket, r.by, r.period)
+	fmt.Fprintf(&text, "%d units %s, want %d to %d", r.units, what, b.least, b.most)
 	if j.date.Before(never()) {
 		fmt.Fprintf(&text, "\n  billing date %s, set by %v, followed by another: %t", clockTime(j.date), j.dateSetBy, j.switches)
 	}

@@ -144,14 +144,23 @@ func (o *office) restore() bool {
 	}
 	for a, readings := range b.readings {
 		for _, saved := range readings {
-			bucket := saved.bucket
-			if bucket == b.buckets[a.plan] { // the counts follow their policy
-				bucket = o.bucketOf(a.plan)
-			}
-			if saved.units > 0 {
+			bucket := restoredIn(saved.bucket, b.buckets[a.plan], o.bucketOf(a.plan))
+			if saved.units > 0 && bucket != "" {
 				o.ledger.enter(a, &entry{request: q, action: restore, units: saved.units, bucket: bucket, source: saved})
 			}
 		}
 	}
 	return q.outcome == executed
+}
+
+// restoredIn returns the bucket that gets the counts of a backup's bucket, or "". Its plan's BUCKET was then, and is now. Counts
+// follow their policy, and take the place of those that the backup has of the present bucket.
+func restoredIn(bucket, then, now string) string {
+	switch bucket {
+	case then:
+		return now
+	case now:
+		return ""
+	}
+	return bucket
 }
