@@ -26,11 +26,15 @@ func (p *plan) wrongBucket() string { return p.name + "-wrong" }
 // bucketIn returns the name of the bucket that a reply for one of the plan's clients is about.
 func (p *plan) bucketIn(reply string) string {
 	const policyAt, perWindowAt = 5, 7
-	switch fields := strings.Fields(reply); {
-	case len(fields) <= perWindowAt:
+	fields := strings.Fields(reply)
+	if len(fields) <= perWindowAt {
+		return p.name
+	}
+	granted := int(harness.NumberAfter(fields[perWindowAt], ":")) - p.limit() - wrongOverage // if the bucket is the wrong one
+	switch {
 	case fields[policyAt] == spareTier:
 		return spareTier
-	case fields[perWindowAt] == fmt.Sprint(":", p.limit()+wrongOverage):
+	case granted >= 0 && granted <= highestPrice:
 		return p.wrongBucket()
 	}
 	return p.name
