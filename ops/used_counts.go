@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/rlserver/rlserver/policy"
 )
@@ -32,6 +33,12 @@ func (c *Core) assignBuckets(ctx context.Context, view *policy.View, set []*poli
 		return nil, &Error{Unavailable, err}
 	}
 	return nil, &Error{Invalid, err}
+}
+
+// hadBucket reports whether a former quota had the bucket of rule, which then continues its counts.
+func (c *Core) hadBucket(rule *policy.Rule) bool {
+	counts := usedCounts{core: c}
+	return slices.ContainsFunc(counts.Former(), func(f policy.Former) bool { return f.BucketName() == rule.BucketName() })
 }
 
 func (u *usedCounts) Former() []policy.Former {

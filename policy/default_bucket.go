@@ -267,7 +267,7 @@ func (p *placement) holder(bucket string) *Rule {
 }
 
 // Joined returns r, a plan that was just added to before, in the bucket of the first plan that another writer has added
-// in between. It returns nil if there is none, or if r has continued a count.
+// in between. It returns nil if there is none, or if r has joined a stored plan.
 func (v *View) Joined(before *View, r *Rule) *Rule {
 	if !r.isPlan() || r.namesBucket || before.Get(r.Name) != nil || before.sharer(r.BucketName(), "") != nil {
 		return nil
@@ -287,6 +287,29 @@ func (v *View) Joined(before *View, r *Rule) *Rule {
 		return nil
 	}
 	return joined
+}
+
+// WithSeparateBuckets returns stored policies as a file must have them to give the same buckets on another cluster. A quota
+// in the bucket of its own name names that, if another counts the same thing separately.
+func WithSeparateBuckets(set []*Rule) []*Rule {
+	maySeemShared := func(r *Rule) bool { return r.isPlan() || r.isQuota() && r.mayBePlan() }
+	first, separate := map[string]string{}, map[string]bool{}
+	for _, r := range set {
+		if maySeemShared(r) {
+			key := r.counted()
+			first[key] = cmp.Or(first[key], r.BucketName())
+			separate[key] = separate[key] || first[key] != r.BucketName()
+		}
+	}
+	set = slices.Clone(set)
+	for i, r := range set {
+		if maySeemShared(r) && separate[r.counted()] {
+			named := *r
+			named.Policy.Bucket = r.BucketName()
+			set[i] = &named
+		}
+	}
+	return set
 }
 
 // sampleOfClient returns a request that meets all conditions of c. Its client is anyone, unless c names one.

@@ -1,12 +1,15 @@
 package policy
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rlserver/rlserver/limit"
 )
 
 // quotas reads policies that are separated by commas. They allow 5 units in a month, unless they say otherwise.
@@ -223,6 +226,18 @@ func TestQuotasThatMustSayWhatTheyMean(t *testing.T) {
 		if got := c.run(t, false, func([]*Rule) {}); !strings.Contains(got, c.refusal) {
 			t.Errorf("%+v: got %s", c, got)
 		}
+	}
+}
+
+func TestAnExportKeepsPlansSeparate(t *testing.T) {
+	var file bytes.Buffer
+	if err := WriteYAML(&file, WithSeparateBuckets(quotas(t, "a TIER a, b TIER b, c TIER c PER org, d TIER d PER org"))); err != nil {
+		t.Fatal(err)
+	}
+	set, _, err := CheckSet(&file, limit.DefaultBounds())
+	fresh := &cluster{View: new(View)}
+	if err = cmp.Or(err, fresh.write(t, set, false)); err != nil || fresh.Get("b").BucketName() != "b" {
+		t.Errorf("got %v, %v", fresh.Get("b"), err)
 	}
 }
 

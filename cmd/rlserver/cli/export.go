@@ -47,6 +47,7 @@ func exportPolicies(c *call) action {
 			fmt.Fprintf(c.Stderr, "temporary policies and those of rlserver block and exempt are not exported (%d); "+
 				"RL.POLICY.LIST shows them\n", n)
 		}
+		owned = policy.WithSeparateBuckets(owned)
 		if format == "json" {
 			return policy.WriteJSON(c.Stdout, owned)
 		}

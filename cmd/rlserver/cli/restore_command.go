@@ -144,7 +144,7 @@ func (x *restoreRun) run(ctx context.Context, source partSource) error {
 		err = x.probe(ctx, checked.buckets > 0 && x.restores(backup.KindBuckets))
 	}
 	if err == nil {
-		err = x.send(ctx, source)
+		err = x.send(ctx, source, checked.buckets > 0 || checked.grants > 0)
 	}
 	x.progress.clear()
 	total := x.result.Total()
@@ -166,7 +166,7 @@ func (x *restoreRun) run(ctx context.Context, source partSource) error {
 }
 
 // send sends the chosen parts one by one, with the counts and grants in the buckets that the cluster's policies have.
-func (x *restoreRun) send(ctx context.Context, source partSource) error {
+func (x *restoreRun) send(ctx context.Context, source partSource, hasCounts bool) error {
 	var sent tally
 	var leftOut backup.Report
 	mover := backup.Mover{
@@ -179,12 +179,14 @@ func (x *restoreRun) send(ctx context.Context, source partSource) error {
 			return errors.Join(x.put(ctx, q, p), sent.add(p))
 		},
 	}
-	stored, err := x.server.policies(ctx)
-	if err != nil {
-		return err
+	if hasCounts {
+		stored, err := x.server.policies(ctx)
+		if err != nil {
+			return err
+		}
+		mover.View = mover.View.Set(stored...)
 	}
-	mover.View = mover.View.Set(stored...)
-	err = source(func(p backup.Part) error {
+	err := source(func(p backup.Part) error {
 		if !x.restores(p.Kind) && p.Kind != backup.KindPolicies {
 			return nil
 		}
