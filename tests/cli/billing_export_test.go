@@ -35,8 +35,8 @@ func TestImportedInstantEndsTheWindowInAnyZone(t *testing.T) {
 			return "clients import --column client=ID --column anchor=Start " + servertest.WriteFile(t, "export.csv", text)
 		}
 		expectOutput(t, n, importing("a", billed.Unix()), 0, "anchors are stored in UTC")
-		for _, zone := range []string{"UTC", "America/New_York", "Asia/Kolkata"} {
-			c.Do(t, "RL.POLICY.SET month LIMIT 9 WINDOW 1mo ALGO fixed-window ZONE "+zone)
+		for i, zone := range []string{"UTC", "America/New_York", "Asia/Kolkata"} {
+			c.Do(t, fmt.Sprintf("RL.POLICY.SET month LIMIT 9 WINDOW 1mo ALGO fixed-window ZONE %s BUCKET month-%d", zone, i))
 			expectOutput(t, n, importing(zone, billed.Unix()), 0, "1 added")
 			replicate()
 			c.Do(t, "RL.CHECK "+zone)

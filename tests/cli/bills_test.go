@@ -31,6 +31,7 @@ func TestBillsFollowChangesWithoutARequest(t *testing.T) {
 				}
 			}
 		}
+		send(30, "RL.CLIENT.SET short ANCHOR 1999-12-01T00:02:00") // before the window's last minute
 		send(40,
 			"RL.CHECK down USE 3000", "RL.CLIENT.SET down TIER pro", "RL.CHECK down USE 0 ID a",
 			"RL.CHECK free USE 1200 ID a", "RL.CLIENT.SET free TIER free", "RL.CHECK free USE 1200 ID a END",
@@ -38,7 +39,7 @@ func TestBillsFollowChangesWithoutARequest(t *testing.T) {
 			"RL.CHECK up USE 1200", "RL.CLIENT.SET up TIER scale",
 			"RL.CHECK stranger TIER team USE 1200", "RL.CHECK late USE 1200", "RL.CHECK twin USE 1200",
 			"RL.CHECK stream USE 900", "RL.CHECK stream USE 4000 ID a",
-			"RL.CHECK short USE 1200", "RL.CLIENT.SET short ANCHOR 1999-12-01T00:02:00",
+			"RL.CHECK short USE 1200",
 			"RL.GRANT granted 150 POLICY monthly", "RL.CHECK granted USE 1200",
 			"RL.CHECK undone USE 1200", "RL.CLIENT.SET undone TIER scale")
 		s.at(70)
