@@ -176,8 +176,7 @@ func operations() []operation {
 		charge: []string{"RL.POLICY.SET r1 BUCKET r1" + month, "RL.CHECK c COST 7"},
 		resp:   "RL.RESET c POLICY p", http: "POST /v1/reset?client=c&policy=p {}",
 		outcome: outcome{state: "RL.CHECK c PEEK => ^1 10 9 ", log: []string{
-			// r1 has replaced the quota of an earlier operation, so an undo could bring more units back.
-			`made action=reset client=c buckets=1 named="p c \(at least 7 used\)" audit=true`,
+			`made action=reset client=c buckets=1 named="p c \(7 used\)" audit=true`,
 		}},
 	}, {
 		name: "reset a bucket that all teams share", user: "team",

@@ -9,11 +9,10 @@ import (
 func TestRefreshKeepsTheExplanation(t *testing.T) {
 	n := startQuotaNode(t)
 	expectReply(t, n, "RL.CLIENT.SET c1 APIKEY sk-canary", ":")
-	expectReply(t, n, "RL.POLICY.SET year SCOPE year LIMIT 100 WINDOW 1h ALGO fixed-window", ":") // an undo would bring 40 back
-	const caveat, keyNote = "A reset of year also erases", "It is an API key of the client c1."
+	const count, keyNote = "60 of 100 left", "It is an API key of the client c1."
 	for _, test := range []struct{ path, form, text string }{
-		{"/?client=c1&policy=year&confirm=reset", "", caveat},
-		{"/v1/reset?client=c1&policy=year", "-", caveat}, // it fails, and asks for a confirmation
+		{"/?client=c1&policy=year&confirm=reset", "", count},
+		{"/v1/reset?client=c1&policy=year", "-", count}, // it fails, and asks for a confirmation
 		{"/?client=c1&policy=year", "", "Reset year…"},
 		{"/?client=sk-canary", "", keyNote},
 		{"/policies?client=c1", "", "20 of 60 left"},
