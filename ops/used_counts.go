@@ -41,6 +41,7 @@ func (c *Core) hadBucket(rule *policy.Rule) bool {
 	return slices.ContainsFunc(counts.Former(), func(f policy.Former) bool { return f.BucketName() == rule.BucketName() })
 }
 
+// Former reads the history of this node, which is no older than the view of the write.
 func (u *usedCounts) Former() []policy.Former {
 	if u.core.History == nil {
 		return nil
@@ -48,6 +49,7 @@ func (u *usedCounts) Former() []policy.Former {
 	return u.core.History.View().Log.FormerQuotas(u.written)
 }
 
+// Used fails with policy.ErrNotWritten unless a count is found or all owners answer.
 func (u *usedCounts) Used(quota *policy.Rule) (bool, error) {
 	name := quota.BucketName()
 	if used, known := u.used[name]; known || u.complete {

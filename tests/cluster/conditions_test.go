@@ -39,7 +39,7 @@ func conditionsFile(first int) string {
 func apply(t *testing.T, n *harness.Node, text string) {
 	t.Helper()
 	file := servertest.WriteFile(t, "limits.yaml", text)
-	if got := harness.Run(t, "policies", "apply", "--url", "http://"+n.AdminAddr, file); got.Exit != 0 {
+	if got := harness.Run(t, "policies", "apply", "--yes", "--url", "http://"+n.AdminAddr, file); got.Exit != 0 {
 		t.Fatalf("%+v", got)
 	}
 }
