@@ -184,8 +184,8 @@ func makeFields() []Field {
 			Word: "END", Name: "end", In: InAllow | InCheck,
 			Flag: func(r *Request) *bool { return &r.Charge.End },
 			Help: "END marks the last call for an ID, and makes that call's COST final. Repeating that call " +
-				"returns the same reply. A quota knows an ID for up to a day after its last use. A shorter limit " +
-				"knows it for 10 minutes, or for 10 seconds after END or ONCE.",
+				"returns the same reply. A bucket knows an ID for one window after its last use, up to a day. It " +
+				"knows it for at least 10 minutes, or for at least 10 seconds after END or ONCE.",
 		},
 		{
 			Word: "ONCE", Name: "once", In: InAllow | InCheck,

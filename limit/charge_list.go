@@ -49,7 +49,7 @@ func (l *chargeList) adjust(i int, units, after int64) {
 func (r *Reservations) push(spec *Spec, id uint64, at, units, now int64) {
 	l := &r.inFlight
 	if l.full() {
-		l.compact(r.inFlightCutoff(spec, now), true)
+		l.compact(now-spec.idTTL(), true)
 	}
 	l.add(IDEntry[Charge]{ID: id, At: at})
 	l.set(len(l.entries)-1, Charge{Units: units})

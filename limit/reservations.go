@@ -2,25 +2,17 @@ package limit
 
 import "slices"
 
-// InFlightTTL and EndedTTL are how long a bucket keeps a request ID after its last call, in
-// nanoseconds: before and after the request has ended. Concurrency uses Spec.Window instead of
-// InFlightTTL. A quota, which has a Window of at least QuotaTTL, uses that for both.
+// A bucket keeps a request ID for Spec.Window after its last call, but at most for QuotaTTL, and at least for InFlightTTL
+// or, once the request has ended, EndedTTL. Concurrency uses exactly Spec.Window and EndedTTL. All are nanoseconds.
 const (
 	InFlightTTL = 600 * second
 	EndedTTL    = 10 * second
 	QuotaTTL    = 24 * 3600 * second
 )
 
-// A busy quota cannot keep the IDs of a whole day: they take memory, and each copy repeats those in flight. So an ID
-// may be deleted once this many others, in flight or ended like it, are newer by InFlightTTL or EndedTTL.
-const (
-	keptInFlight = 1000
-	keptEnded    = 32
-)
-
-// maxEnded is how many of the newest ended requests a bucket is sure to keep for the whole 10 seconds
-// (EndedTTL). It bounds the memory of a key on which more than 10,000 requests end per second.
-const maxEnded = 100_000
+// maxEnded is how many of the newest ended requests a bucket is sure to keep. It bounds their memory to about 28 MB,
+// and with it the time for which a copy or a compaction locks the bucket's slot.
+const maxEnded = 500_000
 
 // Reply is stored when a request ends, so that a retry with the same ID gets the same Decision. It
 // holds only the fields that cannot be calculated again.
@@ -131,14 +123,32 @@ func (r *Reservations) Expired(spec Spec, now int64) bool {
 }
 
 // Trim frees the memory of expired IDs. That takes linear time, so for more than 1,024 entries Trim
-// acts at most once per second.
+// acts at most once per second, and it leaves the ended IDs until a quarter of them can go.
 func (r *Reservations) Trim(spec Spec, now int64) {
 	if large := len(r.inFlight.entries)+len(r.ended.entries) > 1024; large && uint32(now/second) == r.lastTrim {
 		return
 	}
 	r.lastTrim = uint32(now / second)
-	r.inFlight.compact(r.inFlightCutoff(&spec, now), false)
-	r.compactEnded(r.endedCutoff(&spec, now), false)
+	r.inFlight.compact(now-spec.idTTL(), false)
+	if all, cutoff := r.ended.entries, now-spec.endedTTL(); len(all) <= maxUnindexed || all[len(all)/4].At <= cutoff {
+		r.compactEnded(cutoff, false)
+	}
+}
+
+// KeepRecent deletes the IDs that release 0.8.0 would not keep, and reports whether any are left. A rate keeps them for
+// InFlightTTL or EndedTTL. A quota keeps one until 1,000 others in flight, or 32 ended ones, are newer by that time.
+func (r *Reservations) KeepRecent(spec Spec, now int64) (left bool) {
+	const quotaInFlight, quotaEnded, mostEnded = 1000, 32, 100_000
+	inFlight, ended := now, now
+	if spec.IsQuota() {
+		inFlight, ended = r.inFlight.oldestOfLast(quotaInFlight, now), r.ended.oldestOfLast(quotaEnded, now)
+	}
+	if spec.Algorithm != Concurrency {
+		r.inFlight.compact(inFlight-InFlightTTL, false)
+	}
+	all := r.ended.entries
+	r.ended.truncate(len(appendReplies(all[:0], all, mostEnded, ended-EndedTTL)), false)
+	return len(r.inFlight.entries)+len(r.ended.entries) > 0
 }
 
 // Shed deletes IDs early, to free memory: the ended ones that are at least age nanoseconds old, and those in flight that
@@ -175,6 +185,12 @@ func (r *Reservations) Copy(spec Spec, now int64, since uint64) (c *Reservations
 	return r.CopyTo(newReservations(), spec, now, since)
 }
 
+// CopyInFlight is like Copy, but omits all ended requests except the newest.
+func (r *Reservations) CopyInFlight(spec Spec, now int64) *Reservations {
+	c, _ := r.Copy(spec, now, r.endedCount)
+	return c
+}
+
 // CopyTo is like Copy, but overwrites c and reuses its memory.
 func (r *Reservations) CopyTo(c *Reservations, spec Spec, now int64, since uint64) (_ *Reservations, next uint64) {
 	if r.Expired(spec, now) {
@@ -182,7 +198,7 @@ func (r *Reservations) CopyTo(c *Reservations, spec Spec, now int64, since uint6
 	}
 	c.lastCall, c.lastCharge = r.lastCall, r.lastCharge
 	c.inFlight.index, c.inFlight.sums, c.ended.index = nil, nil, nil
-	cutoff := r.inFlightCutoff(&spec, now)
+	cutoff := now - spec.idTTL()
 	r.inFlight.expire(cutoff)
 	c.inFlight.entries, c.inFlight.ids = r.inFlight.appendLive(c.inFlight.entries[:0], cutoff), r.inFlight.ids
 
@@ -192,7 +208,7 @@ func (r *Reservations) CopyTo(c *Reservations, spec Spec, now int64, since uint6
 	if since != 0 {
 		newlyEnded = uint64(uint32(r.endedCount - since))
 	}
-	c.ended.entries = appendReplies(c.ended.entries[:0], ended, int(min(max(newlyEnded, 1), maxEnded)), r.endedCutoff(&spec, now))
+	c.ended.entries = appendReplies(c.ended.entries[:0], ended, int(min(max(newlyEnded, 1), maxEnded)), now-spec.endedTTL())
 	c.endedCount = uint64(len(c.ended.entries))
 	if len(c.inFlight.entries)+len(c.ended.entries) == 0 {
 		c = nil
@@ -254,7 +270,7 @@ func (r *Reservations) reply(spec *Spec, id uint64, now int64) (Reply, bool) {
 func (r *Reservations) addEnded(spec *Spec, e IDEntry[Reply], now int64) {
 	r.ForgetEnded(e.ID)
 	if r.ended.full() {
-		r.compactEnded(r.endedCutoff(spec, now), true)
+		r.compactEnded(now-spec.endedTTL(), true)
 	}
 	r.ended.add(e)
 	r.endedCount++
@@ -286,40 +302,22 @@ func appendReplies(dst, src []IDEntry[Reply], n int, cutoff int64) []IDEntry[Rep
 	return dst
 }
 
-// inFlightCutoff returns the time up to which the last call of an ID in flight lets it be deleted.
-func (r *Reservations) inFlightCutoff(spec *Spec, now int64) int64 {
-	if !spec.IsQuota() {
-		return now - spec.idTTL()
-	}
-	return max(now-QuotaTTL, r.inFlight.oldestOfLast(keptInFlight, now)-InFlightTTL)
-}
-
-// endedCutoff is inFlightCutoff for an ended ID.
-func (r *Reservations) endedCutoff(spec *Spec, now int64) int64 {
-	if !spec.IsQuota() {
-		return now - EndedTTL
-	}
-	return max(now-QuotaTTL, r.ended.oldestOfLast(keptEnded, now)-EndedTTL)
-}
-
 // IsQuota reports whether s counts units over a day or more, so that a customer may pay for its count.
 // The window of a concurrency limit is only a lease.
 func (s *Spec) IsQuota() bool { return s.Window >= QuotaTTL && s.Algorithm != Concurrency }
 
 // idTTL returns how long an ID stays in flight after its last call.
 func (s *Spec) idTTL() int64 {
-	switch {
-	case s.Algorithm == Concurrency:
+	if s.Algorithm == Concurrency {
 		return s.Window
-	case s.IsQuota():
-		return QuotaTTL
 	}
-	return InFlightTTL
+	return min(max(s.Window, InFlightTTL), QuotaTTL)
 }
 
+// endedTTL returns how long an ID is known after its request has ended.
 func (s *Spec) endedTTL() int64 {
-	if s.IsQuota() {
-		return QuotaTTL
+	if s.Algorithm == Concurrency {
+		return EndedTTL
 	}
-	return EndedTTL
+	return min(max(s.Window, EndedTTL), QuotaTTL)
 }

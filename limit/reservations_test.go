@@ -117,18 +117,18 @@ func TestManyIDsStayFast(t *testing.T) {
 	}
 }
 
-// When very many requests end at once, a bucket keeps the replies of the newest 100,000 for retries,
+// When very many requests end at once, a bucket keeps the replies of the newest 500,000 for retries,
 // and its memory stays bounded.
 func TestFloodOfEndedRequests(t *testing.T) {
 	spec, b := mustSpec(t, limit.FixedWindow, 10, day, 0), new(limit.Bucket)
-	for id := uint64(1); id <= 220_000; id++ {
+	for id := uint64(1); id <= 1_100_000; id++ {
 		limit.Decide(spec, spec, b, epoch, limit.Request{ID: id, End: true})
-		if id > 100_000 && limit.StateOf(spec, spec, b, epoch, id-99_999) != limit.IDEnded {
+		if id > 500_000 && limit.StateOf(spec, spec, b, epoch, id-499_999) != limit.IDEnded {
 			t.Fatalf("ID %d dropped a recent reply", id)
 		}
 	}
-	if n := b.Reservations.Bytes(); n > 6<<20 {
-		t.Errorf("%d bytes, want at most 6 MB", n)
+	if n := b.Reservations.Bytes(); n > 28<<20 {
+		t.Errorf("%d bytes, want at most 28 MB", n)
 	}
 }
 

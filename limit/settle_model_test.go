@@ -103,8 +103,9 @@ func (m *ledger) state(r *request) limit.IDState {
 	ttl, endedTTL := int64(10*minute), int64(10*second)
 	if m.spec.Algorithm == limit.Concurrency {
 		ttl = m.spec.Window
-	} else if m.spec.Window >= day {
-		ttl, endedTTL = day, day
+	} else {
+		window := min(m.spec.Window, day)
+		ttl, endedTTL = max(ttl, window), max(endedTTL, window)
 	}
 	switch {
 	case r != nil && r.reply != nil && m.now < r.lastCall+endedTTL:

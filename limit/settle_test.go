@@ -122,6 +122,8 @@ func (m *ledger) leastChange(req limit.Request) int64 {
 	return max(req.Cost-r.cost, -own.used(0))
 }
 
+func keptFor(spec limit.Spec) int64 { return min(max(spec.Window, limit.EndedTTL), limit.QuotaTTL) }
+
 // storeIDs checks that simulated sweeps, restarts and takeovers change no reply. It applies them to
 // one of two keys, which both get the same calls, refunds and changes of the spec.
 func storeIDs(tb rapid.TB, c choices, a limit.Algorithm) {
@@ -137,8 +139,8 @@ func storeIDs(tb rapid.TB, c choices, a limit.Algorithm) {
 			kept.refund(now, req.Cost)
 			plain.refund(now, req.Cost)
 		case action == 6 && a != limit.Concurrency:
-			// A rate that becomes a quota knows the IDs again that have expired, but are still stored.
-			if next := c.spec(pick(c, idAlgorithms()[:4]...)); next.IsQuota() == spec.IsQuota() {
+			// With a longer window, a bucket knows the IDs again that have expired, but are still stored.
+			if next := c.spec(pick(c, idAlgorithms()[:4]...)); keptFor(next) == keptFor(spec) {
 				spec = next
 			}
 		case action == 6:

@@ -296,3 +296,25 @@ func BenchmarkDecideExpected1M(b *testing.B) {
 		}
 	}
 }
+
+// BenchmarkDecideIDs makes 1,000 requests with ONCE in each simulated second, and sweeps once a second.
+func BenchmarkDecideIDs(b *testing.B) {
+	for _, keys := range []int{1, 1000} {
+		b.Run(fmt.Sprint(keys, " keys"), func(b *testing.B) {
+			s, spec := newStore(b), limit.Spec{Limit: 1e12, Window: day, Burst: 1e12, Algorithm: limit.FixedWindow}
+			var names [][]byte
+			for i := range keys {
+				names = append(names, fmt.Append(nil, "k", i))
+			}
+			for i := int64(1); b.Loop(); i++ {
+				now := start + i*1e6
+				if _, err := s.Decide(names[i%int64(keys)], spec, limit.Request{Cost: 1, ID: uint64(i), Once: true}, now); err != nil {
+					b.Fatal(err)
+				}
+				if i%1000 == 0 {
+					s.Sweep(now, Slots)
+				}
+			}
+		})
+	}
+}

@@ -113,7 +113,7 @@ func TestOldestIDsInFlightGiveWay(t *testing.T) {
 	}
 }
 
-// A quota knows a batch of reservations for a day, but keeps few more of a steady stream than a rate does.
+// A quota knows a batch of reservations for a day.
 func TestQuotaKnowsIDsForADay(t *testing.T) {
 	s, spec := newStore(t), limit.Spec{Limit: 1e9, Window: 366 * day, Burst: 1e9, Algorithm: limit.FixedWindow}
 	const batch = 5000
@@ -131,15 +131,29 @@ func TestQuotaKnowsIDsForADay(t *testing.T) {
 	if d := mustDecide(t, s, "batch", spec, take(0), start+day); d.Remaining != 1e9-batch*1530 {
 		t.Errorf("after the settlements: %+v", d)
 	}
-	for id := range int64(50_000) {
-		mustDecide(t, s, "stream", spec, limit.Request{Cost: 1, ID: uint64(id + 1), Once: id%2 == 0}, start+id*1e9)
-	}
-	s.Records(Slot([]byte("stream")), start+50_000*1e9, func(_ int64, records []Record) {
-		ids := records[0].Bucket.Reservations
-		if inFlight, ended := len(ids.InFlight()), len(ids.Ended()); inFlight != 1000+299 || ended != 32+4 {
-			t.Errorf("the stream keeps %d IDs in flight, and %d ended ones", inFlight, ended)
+}
+
+func TestIDLastsForItsWindow(t *testing.T) {
+	for _, window := range []int64{day / 24, day / 2, 30 * day} {
+		s, spec := newStore(t), limit.Spec{Limit: 1e9, Window: window, Burst: 1e9, Algorithm: limit.FixedWindow}
+		begin, _ := spec.WindowAt(start)
+		lasts := min(window, day)
+		once := limit.Request{Cost: 100, ID: 1, Once: true}
+		mustDecide(t, s, "k", spec, once, begin)
+		mustDecide(t, s, "k", spec, limit.Request{Cost: 7000, ID: 2}, begin)
+		const others = 4000
+		for i := range int64(others) {
+			mustDecide(t, s, "k", spec, limit.Request{Cost: 1, ID: uint64(i + 3), Once: i%2 == 0}, begin+lasts/2+i)
 		}
-	})
+		last := begin + lasts - 1
+		s.Sweep(last, Slots)
+		mustDecide(t, s, "k", spec, once, last)
+		d := mustDecide(t, s, "k", spec, limit.Request{Cost: 2222, ID: 2, End: true}, last)
+		if used := 1e9 - d.Remaining; used != 100+2222+others {
+			t.Errorf("with a window of %d ns, %d units are used", window, used)
+		}
+		checkStore(t, s)
+	}
 }
 
 // The counts fill half of the memory, so the IDs must give way: the oldest first, and a reservation last.

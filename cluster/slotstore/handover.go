@@ -24,7 +24,12 @@ type Handover struct {
 
 	// SenderStops reports whether the node with an epoch is stopping. It may be nil.
 	SenderStops func(epoch uint64) bool
+	// HasOldMember reports whether a member runs release 0.8.0. It may be nil.
+	HasOldMember func() bool
 }
+
+// maxWeightWithAllIDs is the most memory of a slot, in bytes, whose encoding fits into a handover whatever IDs it has.
+const maxWeightWithAllIDs = 32 << 20
 
 // NewHandover returns a Handover for the slots that p writes to disk.
 func NewHandover(p *Persister) *Handover { return &Handover{Store: p.slots, flush: p.flush} }
@@ -50,7 +55,13 @@ func (h *Handover) Copy(all []raftfsm.SlotVersion) ([]byte, error) {
 		if err := w.Slot(&section); err != nil {
 			return nil, err
 		}
+		// Release 0.8.0 refuses a handover of which it has not kept every ID.
+		toOld := h.HasOldMember != nil && h.HasOldMember()
+		onlyRecentIDs := toOld || h.buckets.BytesInSlot(sv.Slot) > maxWeightWithAllIDs
 		h.buckets.Records(sv.Slot, now, func(_ int64, records []state.Record) {
+			if onlyRecentIDs {
+				dropOldIDs(records, now)
+			}
 			section.Records = records
 			err = errors.Join(err, w.Slot(&section))
 		})
@@ -62,6 +73,15 @@ func (h *Handover) Copy(all []raftfsm.SlotVersion) ([]byte, error) {
 		return nil, err
 	}
 	return out.Bytes(), nil
+}
+
+func dropOldIDs(records []state.Record, now int64) {
+	for i := range records {
+		b := &records[i].Bucket
+		if b.Reservations != nil && !b.Reservations.KeepRecent(records[i].Spec, now) {
+			b.Reservations = nil
+		}
+	}
 }
 
 // Weigh implements cluster.Config.Weigh. It returns the memory of a slot in bytes.
@@ -154,8 +174,8 @@ func (h *Handover) replace(data []byte, epoch uint64, all []raftfsm.SlotVersion)
 
 // checksum hashes a set of buckets in any order, so that a slot's new owner can verify that it
 // stored all buckets it received. Equal sets with the same seed have equal sums. Buckets with all
-// units available are skipped, unless they have request IDs or are strict (start empty after a data
-// loss).
+// units available are skipped, unless they are strict (start empty after a data loss). Request IDs count only
+// as the leases of a concurrency limit, because the others give way whenever memory is full.
 type checksum struct {
 	seed maphash.Seed
 	now  int64
@@ -168,7 +188,7 @@ func (s *checksum) add(slot uint16, records []state.Record) {
 	var b []byte
 	for i := range records {
 		r := &records[i]
-		if !r.Strict && limit.FullIn(r.Spec, &r.Bucket, s.now) == 0 && r.Bucket.Reservations.Expired(r.Spec, s.now) {
+		if !r.Strict && limit.FullIn(r.Spec, &r.Bucket, s.now) == 0 {
 			continue
 		}
 		b = binary.BigEndian.AppendUint16(b[:0], slot)
@@ -181,11 +201,10 @@ func (s *checksum) add(slot uint16, records []state.Record) {
 				b = appendNumbers(b, at, units)
 			}
 		}
-		for _, e := range r.Bucket.Reservations.InFlight() {
-			b = appendNumbers(b, int64(e.ID), e.At, e.Value.Units, e.Value.After)
-		}
-		for _, e := range r.Bucket.Reservations.Ended() {
-			b = appendNumbers(b, int64(e.ID), e.At, e.Value.Remaining, e.Value.ResetMS)
+		if r.Spec.Algorithm == limit.Concurrency {
+			for _, e := range r.Bucket.Reservations.InFlight() {
+				b = appendNumbers(b, int64(e.ID), e.At, e.Value.Units, e.Value.After)
+			}
 		}
 		if r.Spec.Calendar != nil {
 			b = append(b, r.Spec.Calendar.Text...)

@@ -61,18 +61,36 @@ func TestLargeBucketsAreTransferred(t *testing.T) {
 	}
 }
 
-// The checksum that verifies a slot's handover must notice missing request IDs, even in a bucket
-// that has all its units available.
-func TestChecksumCoversIDs(t *testing.T) {
+// The checksum that verifies a slot's handover must notice a missing lease. Other IDs may give way to the received buckets.
+func TestChecksumCoversOnlyLeases(t *testing.T) {
 	const now = 1e18
-	seed, seen := maphash.MakeSeed(), map[uint64]bool{}
-	for _, req := range []limit.Request{{}, {ID: 1}, {ID: 2}, {ID: 1, End: true}, {ID: 2, End: true}} {
-		r := state.Record{Spec: limit.Spec{Limit: 9, Window: 1e9, Burst: 9}}
-		limit.Decide(r.Spec, r.Spec, &r.Bucket, now, req)
-		c := checksum{seed: seed, now: now}
-		if c.add(0, []state.Record{r}); seen[c.sum] {
-			t.Errorf("%+v does not change the checksum", req)
+	seed := maphash.MakeSeed()
+	for algorithm, differs := range map[limit.Algorithm]bool{limit.Concurrency: true, limit.FixedWindow: false} {
+		var sums [2]uint64
+		for i := range sums {
+			r := state.Record{Spec: limit.Spec{Algorithm: algorithm, Limit: 9, Window: 1e9, Burst: 9}}
+			limit.Decide(r.Spec, r.Spec, &r.Bucket, now, limit.Request{Cost: 1, ID: uint64(i + 1)})
+			c := checksum{seed: seed, now: now}
+			c.add(0, []state.Record{r})
+			sums[i] = c.sum
 		}
-		seen[c.sum] = true
+		if (sums[0] != sums[1]) != differs {
+			t.Errorf("%v: the checksums of two IDs are %x", algorithm, sums)
+		}
+	}
+}
+
+func TestOldReleaseGetsOnlyRecentIDs(t *testing.T) {
+	const start, requests, second = 1e18, 4000, 1e9
+	for window, want := range map[int64][2]int{3600 * second: {299, 5}, limit.MaxWindow: {1000 + 299, 32 + 4}} {
+		records := []state.Record{{Spec: limit.Spec{Limit: 1e6, Window: window, Burst: 1e6}}}
+		r := &records[0]
+		for i := range int64(requests) {
+			limit.Decide(r.Spec, r.Spec, &r.Bucket, start+i*second, limit.Request{Cost: 1, ID: uint64(i + 1), Once: i%2 == 1})
+		}
+		dropOldIDs(records, start+requests*second)
+		if ids := r.Bucket.Reservations; [2]int{len(ids.InFlight()), len(ids.Ended())} != want {
+			t.Errorf("a window of %d ns keeps %d IDs in flight, and %d ended ones", window, len(ids.InFlight()), len(ids.Ended()))
+		}
 	}
 }

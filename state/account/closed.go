@@ -40,8 +40,8 @@ func (c *Count) AsClosed(now int64) *Count {
 		return nil
 	}
 	closed := &Count{Role: Closed, Spec: spec, Bucket: limit.Bucket{A: end, B: c.Bucket.B}, Terms: c.Terms}
-	if len(c.Bucket.Reservations.InFlight()) > 0 { // see Settle
-		closed.Bucket.Reservations = c.Bucket.Reservations
+	if len(c.Bucket.Reservations.InFlight()) > 0 { // see Settle, which copies them each time
+		closed.Bucket.Reservations = c.Bucket.Reservations.CopyInFlight(c.Spec, now)
 	}
 	for _, base := range c.Bases {
 		units := limit.Used(base.Spec, &base.Bucket, closed.Start()+maxDrift) // 0 for an earlier window
