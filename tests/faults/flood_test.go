@@ -74,8 +74,12 @@ func TestResetsAndReplicasOutlastAFlood(t *testing.T) {
 		s.Nodes[2].Kill(t)
 		expectAllServed(t, s.Nodes[:2]...)
 		q.expectExact(s.Nodes[0])
-		q.send(s.Nodes[0], "RL.RESET %s POLICY quota")
-		clear(q.used)
+		refused := refusedClients(q.send(s.Nodes[0], "RL.RESET %s POLICY quota")) // the flood has left some replicas incomplete
+		for i := range q.used {
+			if !slices.Contains(refused, i) {
+				q.used[i] = 0
+			}
+		}
 		floodWithVisitors(t, s.Nodes[0])
 		startTogether(t, s.Nodes[2])
 		servertest.Within(t, servedWithin, "the return", func() bool { return s.Nodes[0].Status(t)["slots_awaiting_counts"] == "0" })
@@ -104,7 +108,7 @@ func TestPlansOutlastAFloodOfAddresses(t *testing.T) {
 		}
 		expectBills := func(when string) {
 			for i, reply := range q.send(s.Nodes[0], "RL.USAGE %s TIER pro") {
-				if !strings.Contains(reply, " used :7 ") {
+				if usedIn(t, s.Nodes[0], quotaClient(i)+" TIER pro", reply) != 7 {
 					t.Fatalf("client %d %s: %s", i, when, reply)
 				}
 			}

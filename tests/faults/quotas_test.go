@@ -78,25 +78,34 @@ func (q *quotas) useAll(n *harness.Node, cost int, words ...string) {
 	}
 }
 
-// compare returns how many quotas have fewer and more used units than they were allowed. One whose slot has no
-// copy counts as having fewer.
+// compare returns how many quotas have fewer and more used units than they were allowed. A check reads those whose slot
+// has no copy.
 func (q *quotas) compare(n *harness.Node) (fewer, more int) {
 	q.t.Helper()
 	for i, reply := range q.send(n, "RL.USAGE %s") {
-		if strings.HasPrefix(reply, "-TRYAGAIN slot ") && strings.Contains(reply, "has no copy") {
-			fewer++
-			continue
-		}
-		if !strings.Contains(reply, " used :") {
-			q.t.Fatalf("RL.USAGE %s: %s", quotaClient(i), reply)
-		}
-		if used := int(harness.NumberAfter(reply, " used :")); used < q.used[i] {
+		if used := usedIn(q.t, n, quotaClient(i), reply); used < q.used[i] {
 			fewer++
 		} else if used > q.used[i] {
 			more++
 		}
 	}
 	return fewer, more
+}
+
+// usedIn returns the used units in a reply of RL.USAGE. If that was refused, it checks the request with a cost of 0.
+func usedIn(t *testing.T, n *harness.Node, request, reply string) int {
+	t.Helper()
+	if strings.HasPrefix(reply, "-TRYAGAIN slot ") && strings.Contains(reply, "has no copy") {
+		var limit, remaining int
+		reply = n.Do(t, "RL.CHECK "+request+" COST 0")
+		if _, err := fmt.Sscanf(reply, "[:1 :%d :%d", &limit, &remaining); err == nil {
+			return limit - remaining
+		}
+	}
+	if !strings.Contains(reply, " used :") {
+		t.Fatalf("the usage of %s: %s", request, reply)
+	}
+	return int(harness.NumberAfter(reply, " used :"))
 }
 
 func (q *quotas) expectExact(n *harness.Node) {
