@@ -66,7 +66,6 @@ type inquiry struct {
 
 	blocked  adminapi.BlockOutcome     // of the method store
 	refilled []adminapi.RefilledBucket // by a reset
-	caveats  []string                  // on what else that reset has erased
 }
 
 // newInquiry reads a subject, or the API key that stands for its client. It asks no other node.

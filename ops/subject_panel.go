@@ -46,8 +46,6 @@ type ResetOffers struct {
 	Button       string                   // the label of the button for all that needs no confirmation, if any
 	Quotas       []adminapi.ExplainedRow  // each needs a confirmation; first those that deny
 	Confirmation *adminapi.RefilledBucket // nil unless the user is asked for one
-
-	caveats []string // on the units in Confirmation
 }
 
 // Panel is Explain for the status page, which has a report already.
@@ -75,7 +73,6 @@ func (c *Core) Panel(
 	}
 	if caller.Check(Reset.Commands()...) == nil && c.ReadOnly() == nil {
 		p.Resets = q.newResetOffers(ctx, options.Confirm)
-		p.Notes = append(p.Notes, p.Resets.caveats...)
 	}
 	return p, nil
 }
@@ -117,11 +114,10 @@ func (q *inquiry) widerBlocks() (all []WiderBlock) {
 func (q *inquiry) newResetOffers(ctx context.Context, confirm bool) (offers ResetOffers) {
 	inUse := filter(q.refillable(), (*foundRow).used)
 	inUse = append(filter(inUse, (*foundRow).denies), filter(inUse, func(r *foundRow) bool { return !r.denies() })...)
-	inUse = append(inUse, q.partialQuotas(ctx)...)
 	for i := range inUse {
 		switch row := &inUse[i]; {
 		case row.isQuota() && row.named && confirm:
-			offers.Confirmation, offers.caveats = q.newConfirmation(ctx, row)
+			offers.Confirmation = q.newConfirmation(ctx, row)
 		case row.isQuota() && q.queryOf(row) != "":
 			offers.Quotas = append(offers.Quotas, q.describe(row))
 		case row.isQuota():
@@ -134,20 +130,13 @@ func (q *inquiry) newResetOffers(ctx context.Context, confirm bool) (offers Rese
 	return offers
 }
 
-// partialQuotas returns the quotas that look full, although a failed node may bring units back.
-func (q *inquiry) partialQuotas(ctx context.Context) []foundRow {
-	full := filter(q.rows, func(r *foundRow) bool { return r.isQuota() && !r.shared && !r.used() && !r.Unknown })
-	read, _ := q.readAgain(ctx, full) // it fails only for a used row
-	return filter(read, func(r *foundRow) bool { return r.Awaited })
-}
-
 // newConfirmation returns nil if the row has no units to erase, or if they cannot be read.
-func (q *inquiry) newConfirmation(ctx context.Context, row *foundRow) (_ *adminapi.RefilledBucket, caveats []string) {
+func (q *inquiry) newConfirmation(ctx context.Context, row *foundRow) *adminapi.RefilledBucket {
 	rows, _ := q.readAgain(ctx, []foundRow{*row})
-	if len(rows) == 0 || rows[0].Unknown || !rows[0].used() && !rows[0].Awaited {
-		return nil, nil
+	if len(rows) == 0 || rows[0].Unknown || !rows[0].used() {
+		return nil
 	}
-	return new(q.describeRefilled(&rows[0])), rows[0].caveats()
+	return new(q.describeRefilled(&rows[0]))
 }
 
 // checkConfirmed fails if a form would reset a quota without the used units that its confirmation shows.
@@ -161,7 +150,7 @@ func (q *inquiry) checkConfirmed(rows []foundRow) error {
 		switch {
 		case row.Unknown:
 			return errorf(Unavailable, "the owner of the bucket did not say how many units are used")
-		case !row.used() && !row.Awaited:
+		case !row.used():
 		case err != nil, row.Used-int64(shown) > row.Decision.Limit/100:
 			return errorf(Conflict, "%s needs a confirmation of the units that are used now", row.policyName())
 		}
