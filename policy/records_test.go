@@ -309,6 +309,26 @@ func TestTierWarnings(t *testing.T) {
 	}
 }
 
+func TestBillingDateThatNoPolicyUses(t *testing.T) {
+	v := policies(t, "month TIER pro WINDOW 1mo ALGO fixed-window", "fortnight TIER trial WINDOW 14d ALGO fixed-window",
+		"teams TIER team PER team WINDOW 1mo ALGO fixed-window", "own CLIENT acme WINDOW 1y ALGO fixed-window")
+	date := "2026-01-20"
+	changes := []RecordChange{{Name: "acme", Tier: new("trial"), Anchor: &date}, {Name: "undated", Tier: new("trial")}}
+	for _, tier := range []string{"pro", ""} {
+		changes = append(changes, RecordChange{Name: "ada", Tier: &tier, Anchor: &date})
+	}
+	if got := v.RecordWarnings(changes); got != nil {
+		t.Errorf("dates that a policy can use got the warnings %q", got)
+	}
+	for _, tier := range []string{"trial", "team", "trial"} {
+		changes = append(changes, RecordChange{Name: "bob", Tier: &tier, Anchor: &date})
+	}
+	got := v.RecordWarnings(changes)
+	if len(got) != 2 || !strings.HasPrefix(got[0], `no policy uses the billing date of a client of tier "trial"; `) {
+		t.Errorf("the warnings are %q", got)
+	}
+}
+
 func BenchmarkIdentify(b *testing.B) {
 	const n = 1_000_000
 	records := new(View).Records().Copy()
