@@ -100,7 +100,7 @@ func mostUsed(all []activity.Usage) *activity.Usage {
 	}
 	return new(slices.MaxFunc(all, func(a, b activity.Usage) int {
 		return cmp.Or(
-			cmp.Compare(oneIf(a.Limit == 0), oneIf(b.Limit == 0)),
+			cmp.Compare(oneIf(a.Blocks()), oneIf(b.Blocks())),
 			cmp.Compare(oneIf(usedUp(&a)), oneIf(usedUp(&b))),
 			cmp.Compare(display.Fraction(a.Used, a.Limit), display.Fraction(b.Used, b.Limit)),
 			cmp.Compare(a.Limit, b.Limit),

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/rlserver/rlserver/decide"
@@ -67,7 +68,7 @@ func policySetHelp() []string {
 		"IFVERSION sets the policy only if it currently has the given version. IFVERSION 0 means that the policy "+
 			"must not exist yet.",
 		"After an error, nothing has changed, unless the error says that the outcome is unknown.",
-		"When you replace a policy, the units already used still count. So a quota that is in use needs another " +
+		"When you replace a policy, the units already used still count. So a quota that is in use needs another "+
 			"BUCKET for a change of WINDOW, ALGO, ANCHOR, ZONE, PER, PREFIX4 or PREFIX6.",
 	)
 }
@@ -109,7 +110,7 @@ func (c *Call) readPolicy() (p *policy.Policy, ifVersion *uint64, err error) {
 		}
 		r.policyOption(p, words, given, name)
 	}
-	return p, ifVersion, r.end()
+	return p, ifVersion, cmp.Or(r.end(), p.CheckWords())
 }
 
 // maxVersion is the largest version that fits an integer reply.

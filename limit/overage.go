@@ -1,7 +1,9 @@
 package limit
 
+import "cmp"
+
 // A fixed window may allow more units than its Limit, so that they can be billed. Its Burst is then the most
-// that it allows. Decisions read only Burst, and Limit tells how many of the used units are included.
+// that it allows. Decisions read only Burst, and Limit tells how many of the used units are included. It may be 0.
 
 // UnlimitedOverage is the overage of a fixed window that allows MaxUnits, the most that it can count.
 const UnlimitedOverage = -1
@@ -25,15 +27,16 @@ func (s Spec) Overage() int64 {
 }
 
 // StoredSpec validates a spec that a server has written, whatever its Bounds were. Unlike Bounds.Spec, it
-// accepts a fixed window with an overage.
+// accepts a fixed window with an overage, whose limit may be 0.
 func StoredSpec(a Algorithm, limit, window, burst int64) (Spec, error) {
 	widest := Bounds{MaxLog: MaxUnits}
 	if a != FixedWindow || burst <= limit || burst > MaxUnits {
 		return widest.Spec(a, limit, window, burst)
 	}
-	spec, err := widest.Spec(a, limit, window, 0)
+	spec, err := widest.Spec(a, cmp.Or(limit, 1), window, 0)
 	if err != nil {
 		return Spec{}, err
 	}
+	spec.Limit = limit
 	return spec.WithOverage(burst - limit), nil
 }

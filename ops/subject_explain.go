@@ -242,7 +242,7 @@ func (q *inquiry) describe(r *foundRow) adminapi.ExplainedRow {
 	if row.Query != "" && q.lacksGrant(r) { // without a query, the name may be a secret
 		row.GrantTo = q.client()
 	}
-	if b := r.billed; b.Included > 0 {
+	if b := r.billed; b.Known {
 		row.Left = display.Count(max(b.Included-b.Used, 0)) + " of " + display.Count(b.Included)
 		row.Used = DescribeUsed(b.Used, b.Included, b.Over)
 	}

@@ -9,7 +9,7 @@ import (
 
 // Blocks and exemptions single requests out, and count nothing: a block denies them, and an exemption lifts their limits.
 
-// Blocks reports whether the policy has LIMIT 0. Such a policy, a block, denies every request to
+// Blocks reports whether the policy has LIMIT 0 and no OVERAGE. Such a policy, a block, denies every request to
 // which it applies. It has no buckets, and its Rule has the zero Spec.
 func (p *Policy) Blocks() bool { return p.Block }
 
@@ -38,14 +38,16 @@ func (r *Rule) blockWarnings() (all []Warning) {
 // limitWord is LIMIT. It sets Block for 0, so that Compile can distinguish 0 from an omitted LIMIT.
 func limitWord() Word {
 	w := numberWord("LIMIT", "is the units that a bucket regains in each WINDOW, from 1 to 1000000000000. LIMIT 0 "+
-		"makes the policy a block", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Limit })
+		"makes the policy a block, or with OVERAGE a quota without included units", 0, limit.MaxUnits, func(p *Policy) *int64 { return &p.Limit })
 	setNumber := w.Set
 	w.Set = func(p *Policy, values [][]byte) error {
 		err := setNumber(p, values)
 		p.Block = err == nil && p.Limit == 0
 		return err
 	}
-	w.Get = func(p *Policy) [][]string { return valueIf(p.Limit != 0 || p.Block, strconv.FormatInt(p.Limit, 10)) }
+	w.Get = func(p *Policy) [][]string {
+		return valueIf(p.Limit != 0 || p.Block || p.onlyOverage(), strconv.FormatInt(p.Limit, 10))
+	}
 	return w
 }
 

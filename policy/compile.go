@@ -36,7 +36,12 @@ const maxRefillAfterLoss = 3600 * 1_000_000_000
 // Compile validates and normalizes a new policy. Errors have type *Error and name the invalid
 // option and its allowed values.
 func Compile(p Policy, bounds limit.Bounds) (*Rule, error) {
-	if p.HasBuckets() && p.Price == 0 && (p.Limit == 0 || p.Window == 0 && p.Months == 0) {
+	p.Block = p.Block && !p.onlyOverage()
+	lacksLimit, lacksWindow := p.Limit == 0 && !p.onlyOverage(), p.Window == 0 && p.Months == 0
+	if p.onlyOverage() && lacksWindow {
+		return nil, invalidf("WINDOW", "must be given with OVERAGE, and be 1d or more")
+	}
+	if p.HasBuckets() && p.Price == 0 && (lacksLimit || lacksWindow) {
 		// COST 5 without a limit was meant as a price, so that error helps more.
 		return nil, cmp.Or(checkCost(p.Cost), invalidf("LIMIT", "and WINDOW must be given and greater than 0"))
 	}
@@ -78,6 +83,7 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 		return nil, invalidf("WINDOW", "must be whole milliseconds, got %d ns", p.Window)
 	}
 	p.HasPrice = p.HasPrice || p.Price != 0
+	p.Block = p.Block && !p.onlyOverage()
 	r := &Rule{Policy: p}
 	var err error
 	switch {
@@ -87,6 +93,8 @@ func Recompile(p Policy, bounds limit.Bounds) (*Rule, error) {
 		err = checkExemption(&p)
 	case p.Block:
 		err = checkBlock(&p)
+	case p.onlyOverage(): // compileOverage sets the limit and the capacity
+		r.Spec, err = bounds.Spec(p.Algorithm, 1, p.Window, 0)
 	default:
 		r.Spec, err = bounds.Spec(p.Algorithm, p.Limit, p.Window, p.Burst)
 	}

@@ -82,6 +82,19 @@ func overageWord() Word {
 	}
 }
 
+// onlyOverage reports whether p is a plan without included units. Its LIMIT 0 makes no block.
+func (p *Policy) onlyOverage() bool {
+	return p.Limit == 0 && p.Overage != 0 && !p.Exempt && !p.HasPrice
+}
+
+// CheckWords returns an *Error if the words that were just set in p lack one that Compile would take for 0.
+func (p *Policy) CheckWords() error {
+	if p.onlyOverage() && !p.Block {
+		return invalidf("OVERAGE", "needs a LIMIT, which may be 0 for a plan without included units")
+	}
+	return nil
+}
+
 // compileOverage adds OVERAGE to the spec. It refuses the word where its units could not be billed.
 func compileOverage(r *Rule) error {
 	switch most := limit.MaxUnits - r.Limit; {
@@ -93,11 +106,14 @@ func compileOverage(r *Rule) error {
 		return invalidf("OVERAGE", "needs a WINDOW of 1d or more, because a shorter one is not kept after its end; got %s", r.WindowText())
 	case r.Overage < limit.UnlimitedOverage || r.Overage > most:
 		return invalidf("OVERAGE", "must be between 0 and %d with this LIMIT, or %s, got %d", most, unlimited, r.Overage)
+	case r.Limit == 0 && r.Burst != 0:
+		return invalidf("BURST", "cannot be used with LIMIT 0 and OVERAGE; got %d", r.Burst)
 	case r.Strict():
 		return invalidf("OVERAGE", "cannot be used with ONLOSS empty, which would bill units that nobody has used")
 	case r.Overage == limit.UnlimitedOverage && r.Penalty != 0:
 		return invalidf("OVERAGE", "cannot be %s with PENALTY, because no request would start the penalty", unlimited)
 	}
+	r.Spec.Limit = r.Limit
 	r.Spec = r.Spec.WithOverage(r.Overage)
 	return nil
 }

@@ -310,8 +310,9 @@ func TestTierWarnings(t *testing.T) {
 }
 
 func TestBillingDateThatNoPolicyUses(t *testing.T) {
-	v := policies(t, "month TIER pro WINDOW 1mo ALGO fixed-window", "fortnight TIER trial WINDOW 14d ALGO fixed-window",
-		"teams TIER team PER team WINDOW 1mo ALGO fixed-window", "own CLIENT acme WINDOW 1y ALGO fixed-window")
+	const quota = " LIMIT 9 ALGO fixed-window WINDOW "
+	v := policies(t, "month TIER pro"+quota+"1mo", "fortnight TIER trial"+quota+"14d",
+		"teams TIER team PER team"+quota+"1mo", "own CLIENT acme"+quota+"1y")
 	date := "2026-01-20"
 	changes := []RecordChange{{Name: "acme", Tier: new("trial"), Anchor: &date}, {Name: "undated", Tier: new("trial")}}
 	for _, tier := range []string{"pro", ""} {

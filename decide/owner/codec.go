@@ -87,7 +87,7 @@ func (c *codec) spec(bucket *policy.Ask) {
 
 // bucket is a Bucket without its names, which the owner does not need.
 func (c *codec) bucket(b *Bucket) {
-	ofPolicy, hasSpec := b.Rule != nil, b.Ref.Spec.Limit > 0
+	ofPolicy, hasSpec := b.Rule != nil, b.HasSpec()
 	c.key(&b.Ref)
 	c.flag(&ofPolicy)
 	c.flag(&hasSpec)

@@ -126,7 +126,7 @@ func (w *Message) readPolicies(r *wire.Reader) {
 		i := r.AtMost(int64(len(w.Buckets) - 1))
 		ref, bucket := &w.refs[i], &w.Buckets[i]
 		*ref = policy.Ref{Name: r.Bytes(), Version: r.Uvarint(), Limit: r.AtMost(limit.MaxUnits)}
-		r.Require(len(ref.Name) > 0 && len(ref.Name) <= policy.MaxName && ref.Limit > 0 && policy.KeepsPrevious(bucket.Spec))
+		r.Require(len(ref.Name) > 0 && len(ref.Name) <= policy.MaxName && policy.KeepsPrevious(bucket.Spec))
 		bucket.Policy = ref
 	}
 }
@@ -286,7 +286,8 @@ func readSpec(r *wire.Reader, bucket *policy.Ask) {
 	spec.Window = r.AtMost(limit.MaxWindow)
 	spec.Burst = r.AtMost(limit.MaxUnits)
 	r.Require(spec.Algorithm <= limit.MaxAlgorithm && flags < bucketFlagsEnd)
-	r.Require(spec.Limit >= 1 && spec.Window >= limit.MinWindow && spec.Burst >= 1)
+	r.Require(spec.Limit >= 1 || policy.KeepsPrevious(*spec)) // a quota may have only an overage
+	r.Require(spec.Window >= limit.MinWindow && spec.Burst >= 1)
 	bucket.Strict = flags&bucketStrict != 0
 	bucket.HasCost, bucket.Cost = flags&bucketCost != 0, 0
 	if bucket.HasCost {

@@ -83,6 +83,9 @@ func OfLimit(key []byte, spec limit.Spec) Bucket {
 // InSlot returns the Bucket of an operation that names only a slot.
 func InSlot(slot uint16) Bucket { return Bucket{Ref: policy.Ask{Slot: slot}} }
 
+// HasSpec reports whether b has its limit. Otherwise only the stored bucket knows that.
+func (b *Bucket) HasSpec() bool { return b.Ref.Spec.Burst > 0 }
+
 // Target implements Operation.
 func (b *Bucket) Target() *Bucket { return b }
 

@@ -73,7 +73,7 @@ func (o *Refund) refundPolicy(s *Store, now int64) (err error) {
 	}
 	o.Returned, o.Remaining, o.Found, err = s.Buckets.RefundPolicy(o.Ref.Slot, o.Ref.Key, o.Units, now)
 	s.All.Contenders.Refund(&o.Ref, o.Returned, now)
-	if !o.Found || plan.Limit == 0 {
+	if !o.Found || plan == (policy.Plan{}) {
 		return err
 	}
 	current := policy.Ask{Slot: o.Ref.Slot, Key: o.Ref.Key, Spec: o.Ref.Spec}
@@ -116,7 +116,7 @@ func (o *Reset) run(s *Store, now int64) error {
 
 // mayBeQuota reports whether the bucket is a quota, or is not stored here, so that only a failed node may know its limit.
 func (o *Reset) mayBeQuota(s *Store, now int64) bool {
-	if o.Rule != nil && o.Ref.Spec.Limit > 0 {
+	if o.Rule != nil && o.HasSpec() {
 		return o.Ref.Spec.IsQuota()
 	}
 	if o.Rule != nil {

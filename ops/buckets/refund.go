@@ -62,7 +62,7 @@ type Refund struct {
 func (s *Service) NewRefund(bucket owner.Bucket, units int64) *Refund {
 	r := &Refund{Refund: owner.Refund{Bucket: bucket, Units: units}, state: s.stateOf(&bucket), safeguard: s.beginSafeguard()}
 	r.state.Spec = bucket.Ref.Spec
-	if r.safeguard != nil && bucket.Ref.Spec.Limit == 0 {
+	if r.safeguard != nil && !bucket.HasSpec() {
 		r.stored = &owner.Inspect{Bucket: bucket}
 		r.Operations = append(r.Operations, r.stored)
 	}

@@ -294,7 +294,7 @@ func (e Edit) class() class {
 		return clients
 	}
 	before, after := e.Values()
-	passing := func(v Value) bool { return v == nil || v.text(limitWord) == "0" || v.expires() != 0 }
+	passing := func(v Value) bool { return v == nil || v.blocks() || v.expires() != 0 }
 	noList := func(word string) bool {
 		was, is := len(before.field(word).Texts), len(after.field(word).Texts)
 		return word != clientWord && !strings.HasPrefix(word, attrPrefix) || min(was, is) == 0 ||

@@ -15,6 +15,7 @@ import (
 // The words of values, apart from the other policy.Words. They are stored on disk.
 const (
 	limitWord   = "LIMIT"
+	overageWord = "OVERAGE"
 	exemptWord  = "EXEMPT"
 	clientWord  = "CLIENT"
 	expiresWord = "EXPIRES" // of a policy or a grant
@@ -118,10 +119,12 @@ func recordValue(r *policy.Record) Value {
 // Clients returns the values of CLIENT in a policy.
 func (v Value) Clients() []string { return v.field(clientWord).Texts }
 
+func (v Value) blocks() bool { return v.text(limitWord) == "0" && v.text(overageWord) == "" }
+
 // SinglesOut reports whether v is a block or an exemption that has ATTR and no CLIENT.
 func (v Value) SinglesOut() bool {
 	hasAttr := slices.ContainsFunc(v, func(f Field) bool { return strings.HasPrefix(f.Word, attrPrefix) })
-	countsNothing := v.text(limitWord) == "0" || v.field(exemptWord).Word != ""
+	countsNothing := v.blocks() || v.field(exemptWord).Word != ""
 	return hasAttr && countsNothing && v.Clients() == nil
 }
 

@@ -48,6 +48,9 @@ func (u *Usage) UnitsOver() int64 {
 	return max(u.Used-u.Limit, 0)
 }
 
+// Blocks reports whether u stands for a block. A quota without included units has the limit 0 too.
+func (u *Usage) Blocks() bool { return u.Limit == 0 && u.Period == nil }
+
 // Listed returns the numbers of the window that a list is about: the previous one, if u has it.
 func (u *Usage) Listed() (used, limit int64) {
 	if u.Previous != nil {

@@ -22,7 +22,7 @@ type Former struct {
 }
 
 // known reports whether t has a plan.
-func (t Terms) known() bool { return t.Plan.Limit != 0 }
+func (t Terms) known() bool { return t.Plan.Limit != 0 || t.Plan.Overage != 0 }
 
 // Included returns the units that are not billed: those of the plan, or those that a higher one had included, and the grant.
 func (t Terms) Included() int64 {
@@ -74,7 +74,8 @@ func (t Terms) Within(used int64) Terms {
 
 // joined returns f after its window has got more units, of which the given number were used under other.
 func (f Former) joined(other Former, units int64) Former {
-	if f.Limit > 0 && f.Limit < other.Limit { // the units of f came after the higher plan
+	hadPlan := f.Limit > 0 || f.Overage > 0
+	if hadPlan && f.Limit < other.Limit { // the units of f came after the higher plan
 		other.Limit = min(other.Limit, other.Used)
 	}
 	f.Limit = max(f.Limit, other.Limit)

@@ -134,8 +134,12 @@ func (t *usageTable) begin() {
 
 func (t *usageTable) add(u *activity.Usage) {
 	used, limit := u.Listed()
-	fmt.Fprintf(t.w, "%s\t%s\t%d\t%d\t%d%%\t%s\n", input.Visible(u.Bucket), input.Visible(cmp.Or(u.Policy, "-")),
-		limit, used, used*100/max(limit, 1), t.columns.tableCells(u))
+	share := "-" // of a quota without included units
+	if limit > 0 {
+		share = fmt.Sprint(used*100/limit, "%")
+	}
+	fmt.Fprintf(t.w, "%s\t%s\t%d\t%d\t%s\t%s\n", input.Visible(u.Bucket), input.Visible(cmp.Or(u.Policy, "-")),
+		limit, used, share, t.columns.tableCells(u))
 	if t.rows++; t.rows%alignedRows == 0 {
 		_ = t.w.Flush()
 	}
