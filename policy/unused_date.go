@@ -5,6 +5,9 @@ import "github.com/rlserver/rlserver/internal/base/yield"
 // unusedDateWarnings returns a warning for each tier in which valid changes give a client a billing date that none of
 // its policies follows. The warnings name no client, so an import gets the same ones for each part of its file.
 func (v *View) unusedDateWarnings(changes []RecordChange) (warnings []string) {
+	if v.Len() == 0 { // the records of a new cluster may come before its policies
+		return nil
+	}
 	var slice yield.Slice
 	judged := map[string]bool{} // the tiers that have a warning, or a policy for all their clients
 	for i := 0; i < len(changes) && len(warnings) < maxUnknownTiers; i++ {
