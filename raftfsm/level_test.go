@@ -65,6 +65,7 @@ func levelCommands(t *testing.T, level uint64) []Command {
 			PolicySet{Rule: rule(t, "p", `"limit": 1, "window": "1d", "mode": "shadow", "bucket": "b"`)},
 			ChangeList([]policy.Change{{Name: "p", New: rule(t, "p", `"limit": 1, "window": "1d", "mode": "shadow", "bucket": "b"`)}}),
 		},
+		quotaLevel: {PolicySet{Rule: rule(t, "p", `"limit": 0, "window": "1d", "algo": "fixed-window", "overage": 5`)}},
 		callerLevel: {
 			PolicySet{Rule: rule(t, "p", `"exempt": true`)},
 			PolicySet{Rule: rule(t, "p", `"limit": 0, "attr": {"address": ["10.0.0.0/8", "::1"]}`)},

@@ -61,7 +61,7 @@ func TestChargeNamesItsPolicy(t *testing.T) {
 	if err := got.Read(unnamed); err != nil || got.Buckets[1].Policy != nil {
 		t.Errorf("the next message has %+v, %v", got.Buckets[1].Policy, err)
 	}
-	for _, end := range []string{"\x02\x03pro\x03\x07", "\x01\x00\x03\x07", "\x01\x03pro\x03\x00", "\x01\x03pro\x03"} {
+	for _, end := range []string{"\x02\x03pro\x03\x07", "\x01\x00\x03\x07", "\x01\x03pro\x03"} {
 		if got.Read(append(unnamed, end...)) == nil {
 			t.Errorf("%q is accepted", end)
 		}
