@@ -38,7 +38,7 @@ func (v *View) Schedule(bucket []byte, now int64) (spec limit.Spec, since int64,
 // ScheduleOfLeft is Schedule for a bucket that its quota has left, and that was last charged with the spec last.
 // Its client's date still applies, because the quota may return.
 func (v *View) ScheduleOfLeft(bucket []byte, last limit.Spec, now int64) (spec limit.Spec, since int64) {
-	_, client := subjectsOf(bucket)
+	client := clientOf(bucket)
 	if !calendar.HasMonths(last.Calendar) || len(v.records.named(client).fields().dates) == 0 {
 		return spec, 0
 	}
@@ -47,7 +47,7 @@ func (v *View) ScheduleOfLeft(bucket []byte, last limit.Spec, now int64) (spec l
 
 // DateWaits reports whether the client of a bucket has a new date that does not apply yet at now.
 func (v *View) DateWaits(bucket []byte, now int64) bool {
-	_, client := subjectsOf(bucket)
+	client := clientOf(bucket)
 	_, _, until := unpackDates(v.records.named(client).fields().dates)
 	return now < until
 }

@@ -23,8 +23,8 @@ type Mover struct {
 	View    *policy.View     // the cluster's policies
 	Use     func(Part) error // gets the rewritten parts
 
-	SkipPolicies bool // the backup's policies are not restored
-	FromDirs     bool // the parts come from ReadDirs, so the quotas are known only by their counts
+	SkipPolicies bool    // the backup's policies are not restored
+	Copies       *Copies // set if the parts come from ReadDirs
 
 	quotas  []*policy.Rule // of the backup
 	routes  *routes        // nil until the policies are complete
@@ -160,17 +160,18 @@ func (m *Mover) flushGrants() error {
 	return nil
 }
 
-func (m *Mover) addBuckets(p Part, chunks [][]byte) error {
-	eachSection := func(use func(*snapshot.Slot) error) error {
-		for _, chunk := range chunks {
-			if err := ReadChunk(chunk, AsWritten, use); err != nil {
-				return err
-			}
+func eachSection(chunks [][]byte, use func(*snapshot.Slot) error) error {
+	for _, chunk := range chunks {
+		if err := ReadChunk(chunk, AsWritten, use); err != nil {
+			return err
 		}
-		return nil
 	}
+	return nil
+}
+
+func (m *Mover) addBuckets(p Part, chunks [][]byte) error {
 	var moves bool
-	err := eachSection(func(s *snapshot.Slot) error {
+	err := eachSection(chunks, func(s *snapshot.Slot) error {
 		moves = moves || slices.ContainsFunc(s.Records, m.mayMove)
 		return nil
 	})
@@ -180,7 +181,7 @@ func (m *Mover) addBuckets(p Part, chunks [][]byte) error {
 	case !moves:
 		return m.Use(p)
 	}
-	return eachSection(m.addSection)
+	return eachSection(chunks, m.addSection)
 }
 
 // mayMove reports whether a record needs a closer look, together with the others of its bucket.
@@ -193,11 +194,16 @@ func (m *Mover) mayMove(r state.Record) bool {
 	if m.routes.byPrefix[string(prefix)] != nil {
 		return !m.routes.stays(prefix)
 	}
-	if m.FromDirs && (role != account.OfPolicy || policy.IsQuota(r.Spec)) {
+	mayBeOfQuota := role != account.OfPolicy || policy.IsQuota(r.Spec)
+	if m.Copies != nil && mayBeOfQuota {
 		return true
 	}
 	reader := m.View.RuleOf(key)
-	return reader != nil && (policy.IsQuota(reader.Spec) || role == account.OfPolicy && policy.IsQuota(r.Spec))
+	if reader == nil {
+		return false
+	}
+	isQuotaCount := role == account.OfPolicy && policy.IsQuota(r.Spec)
+	return isQuotaCount || policy.IsQuota(reader.Spec)
 }
 
 func (m *Mover) addSection(s *snapshot.Slot) error {
@@ -269,16 +275,19 @@ func (m *Mover) targets(key []byte, b *heldBucket) (prefixes []string) {
 	plan, spec, isQuota := b.describe()
 	var readers []*policy.Rule
 	var why string
-	switch r, present := m.routes.byPrefix[prefix], m.View.RuleOf(key); {
+	r, present := m.routes.byPrefix[prefix], m.View.RuleOf(key)
+	meetsNoQuota := present == nil || !isQuota && !policy.IsQuota(present.Spec)
+	switch {
 	case r != nil:
 		readers, why = r.readersOf(plan)
-	case isQuota && m.FromDirs:
-		why = "no policy counts in its windows; unless you have deleted that quota, apply your policies first"
-		if reader := m.routes.guess(key, plan, spec); reader != nil {
+	case isQuota && m.Copies != nil:
+		if reader := m.Copies.reader(m.View, key, plan, spec); reader != nil {
 			readers = append(readers, reader)
+		} else if m.Force && present == nil {
+			return []string{prefix}
 		}
-	case !isQuota && (present == nil || !policy.IsQuota(present.Spec)),
-		isQuota && (present == nil || reads(present, spec) && !m.routes.gaining[prefix]):
+		why = "no policy counts in its windows; apply your policies first, or add --force if you have given up that bucket"
+	case meetsNoQuota, isQuota && reads(present, spec) && !m.routes.gaining[prefix]:
 		return []string{prefix}
 	default: // a rate or a deleted quota, whose bucket now means something else
 		m.Report.Buckets.Ended += int64(len(b.records))
@@ -303,7 +312,8 @@ func (b *heldBucket) describe() (plan string, spec *limit.Spec, isQuota bool) {
 		if r.Terms != nil {
 			plan = cmp.Or(r.Terms.Plan.Name, plan)
 		}
-		isQuota = isQuota || role == account.Closed || role == account.OfPolicy && policy.IsQuota(r.Spec)
+		isQuotaCount := role == account.OfPolicy && policy.IsQuota(r.Spec)
+		isQuota = isQuota || isQuotaCount || role == account.Closed
 	}
 	return plan, spec, isQuota
 }

@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
@@ -85,20 +84,6 @@ func (r *route) readersOf(plan string) (_ []*policy.Rule, why string) {
 		return nil, r.why
 	}
 	return r.readers, ""
-}
-
-// guess returns the reader of a count whose policy is not in the backup, or nil: the quota under which it is billed, the one
-// that has its bucket, or the one after which its bucket is named. spec is nil if only its previous window is left.
-func (all *routes) guess(key []byte, plan string, spec *limit.Spec) *policy.Rule {
-	name, prefix := string(policy.BucketNameOf(key)), string(policy.KeyPrefixOf(key))
-	candidates := []*policy.Rule{all.view.Get(plan), all.view.RuleOf(key), all.view.Get(name)}
-	i := slices.IndexFunc(candidates, func(r *policy.Rule) bool {
-		return r != nil && r.InBucket(name).KeyPrefix() == prefix && reads(r, spec)
-	})
-	if i < 0 {
-		return nil
-	}
-	return candidates[i]
 }
 
 // reads reports whether r is a quota that can read a count with spec, which is nil for a previous window.

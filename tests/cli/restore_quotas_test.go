@@ -129,3 +129,25 @@ func TestRestoredPlanJoinsThoseThatStay(t *testing.T) {
 		quotas{proCheck: 1200, "RL.CHECK acme TIER free": 1200}.check(t, fresh)
 	})
 }
+
+// Copies do not say which of its buckets a policy had, so their counts must not be added up.
+func TestCopiesKeepAFormerBucketApart(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		old, fresh := standalone(t), standalone(t)
+		const set = "RL.POLICY.SET pro TIER pro LIMIT 5000 WINDOW 1mo ALGO fixed-window BUCKET "
+		former, present := quotas{proCheck: 900}, quotas{proCheck: 5}
+		expectReply(t, old, set+"pro", ":")
+		former.charge(t, old)
+		expectReply(t, old, set+"pro-2", ":")
+		present.charge(t, old)
+		expectReply(t, old, "RL.SAVE", "")
+
+		expectReply(t, fresh, set+"pro-2", ":")
+		expectRun(t, fresh, "restore --buckets "+old.Dir, 2, `the quota "pro" cannot be restored`, "add --force")
+		present.check(t, fresh)
+		expectRun(t, fresh, "restore --force --buckets "+old.Dir, 0)
+		present.check(t, fresh)
+		expectReply(t, fresh, set+"pro", ":")
+		former.check(t, fresh)
+	})
+}

@@ -135,11 +135,11 @@ func TestPageUndoesOnlyThePlanThatItHasShown(t *testing.T) {
 		a.open("/").has(0, "Latest change")
 		leader.Do(t, monthlyQuota+"1mo")
 		leader.Do(t, "RL.CHECK acme COST 400")
-		leader.Do(t, monthlyQuota+"1m")
+		leader.Do(t, monthlyQuota+"1m BUCKET wrong")
 		<-time.After(2 * time.Minute) // in simulated time; the wrong window ends
 
 		_, dryRun, _ := strings.Cut(runOn(t, leader, "undo", "2", "--dry-run"), "(resp) ")
-		plan := a.plan(2).says(http.StatusOK, dryRun, "WINDOW 1m -> 1mo Note: the counts of policy monthly return")
+		plan := a.plan(2).says(http.StatusOK, dryRun, "WINDOW 1m -> 1mo", "a former bucket still has its own")
 		b.confirm(plan).says(http.StatusOK, "Change 2 is undone. The undo is change 3.", "3 undo 2")
 		a.confirm(plan).says(http.StatusConflict, "no longer the one that was shown") // a second click
 		harness.Dial(t, leader.Addr, nil).Expect(t, "RL.CHECK acme", "[:1 :1000 :599 ")

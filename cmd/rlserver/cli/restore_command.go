@@ -53,7 +53,7 @@ type restoreRun struct {
 
 	options  backup.Options
 	only     []backup.Kind // none means all
-	fromDirs bool
+	copies   *backup.Copies // set with --buckets
 	progress progress
 	result   backup.Report
 }
@@ -61,18 +61,20 @@ type restoreRun struct {
 func restore(c *call) action {
 	x := restoreRun{call: c, progress: c.newProgress()}
 	c.flags.Func("only", "restore only these `kinds`, separated by commas: "+oneOf(kindNames()), x.addKinds)
-	c.boolFlag(&x.fromDirs, "buckets", "in place of FILE, restore only buckets from copies of the nodes' buckets/")
+	var fromDirs bool
+	c.boolFlag(&fromDirs, "buckets", "in place of FILE, restore only buckets from copies of the nodes' buckets/")
 	c.boolFlag(&x.options.Force, "force", "let the backup's version win, also for buckets")
 	c.boolFlag(&x.options.DryRun, "dry-run", "show what would change, but change nothing")
 	return func(ctx context.Context) error {
-		if len(c.words) == 0 || len(c.words) > 1 && !x.fromDirs {
+		if len(c.words) == 0 || len(c.words) > 1 && !fromDirs {
 			return c.wrongArguments("one FILE, or --buckets and directories")
 		}
-		if x.fromDirs && slices.ContainsFunc(x.only, func(k backup.Kind) bool { return k != backup.KindBuckets }) {
+		if fromDirs && slices.ContainsFunc(x.only, func(k backup.Kind) bool { return k != backup.KindBuckets }) {
 			return errors.New("with --buckets, --only can name nothing but buckets")
 		}
 		c.server.beginBatch()
-		if x.fromDirs {
+		if fromDirs {
+			x.copies = new(backup.Copies)
 			return x.run(ctx, func(use func(backup.Part) error) error {
 				return backup.ReadDirs(c.words, time.Now().UnixNano(), use)
 			})
@@ -138,7 +140,15 @@ func (x *restoreRun) run(ctx context.Context, source partSource) error {
 	var checked tally
 	err := source(func(p backup.Part) error {
 		defer x.progress.show("checking", &checked)
-		return errors.Join(checked.add(p), ctx.Err())
+		contents, err := p.Decode()
+		if err != nil {
+			return err
+		}
+		checked.count(contents)
+		if x.copies != nil {
+			err = x.copies.Survey(contents)
+		}
+		return errors.Join(err, ctx.Err())
 	})
 	if err == nil {
 		err = x.probe(ctx, checked.buckets > 0 && x.restores(backup.KindBuckets))
@@ -171,7 +181,7 @@ func (x *restoreRun) send(ctx context.Context, source partSource, hasCounts bool
 	var leftOut backup.Report
 	mover := backup.Mover{
 		Force: x.options.Force, Now: time.Now().UnixNano(), Bounds: anyBounds(), Report: &leftOut,
-		View: new(policy.View), SkipPolicies: !x.restores(backup.KindPolicies), FromDirs: x.fromDirs,
+		View: new(policy.View), SkipPolicies: !x.restores(backup.KindPolicies), Copies: x.copies,
 		Use: func(p backup.Part) error {
 			defer x.progress.show("restoring", &sent)
 			// Buckets are not sent again, because the node itself waits for the owners of slots.
