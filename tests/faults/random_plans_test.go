@@ -14,6 +14,7 @@ type plan struct {
 	busy    bool   // its clients ask all the time through every node, and do nothing else
 	open    bool   // its fallback allows
 	overage string // with it, the limit is so low that every client soon exceeds it
+	metered bool   // its limit is 0, so all units are overage
 	byKey   bool   // each account is one API key, and two of them have one record
 	keyDays int    // if set, the plan is no policy, but a limit of RL.ALLOW with a window of that many days
 
@@ -29,7 +30,7 @@ const (
 
 	wrongOverage = 60_000 // comes with a wrong BUCKET, so that a decision tells which bucket it has charged
 
-	customersPerPlan = 40
+	customersPerPlan = 30
 	busyPerPlan      = 6 // half of them are strangers
 
 	lowestPrice, highestPrice = 10, 99
@@ -40,6 +41,7 @@ func allPlans() []*plan {
 		{name: "basic", words: monthly},
 		{name: "pro", words: monthly, overage: fmt.Sprint(planLimit)},
 		{name: "lenient", words: monthly, open: true, overage: "unlimited"},
+		{name: "metered", words: monthly, metered: true, overage: "unlimited"},
 		{name: "month", words: monthly, busy: true},
 		{name: "tokens", words: "ALGO token-bucket WINDOW 366d", busy: true},
 		{name: "sliding", words: "ALGO sliding-window WINDOW 30d", busy: true},
@@ -49,7 +51,10 @@ func allPlans() []*plan {
 }
 
 func (p *plan) limit() int {
-	if p.overage != "" {
+	switch {
+	case p.metered:
+		return 0
+	case p.overage != "":
 		return lowLimit
 	}
 	return planLimit
