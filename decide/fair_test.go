@@ -1,6 +1,7 @@
 package decide_test
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -44,13 +45,14 @@ func TestNobodyGetsAnothersCachedDenial(t *testing.T) {
 func TestFairForgetsWithTheBucket(t *testing.T) {
 	const (
 		month, day = "LIMIT 1000 WINDOW 30d", 24 * 3600 * 1000 * millisecond
+		hours      = "LIMIT 1000 WINDOW 23h" // a quota that is in use keeps its window
 		others     = "RL.CHECK bob COST 300"
 	)
 	for name, story := range map[string]struct {
-		first, policy string
-		later         int64
-		then          []string
-		cost          int
+		was, first, policy string
+		later              int64
+		then               []string
+		cost               int
 	}{
 		"a reset":                  {then: []string{"RL.RESET any POLICY p"}, cost: 1000},
 		"a reset, then others":     {then: []string{"RL.RESET any POLICY p", others}, cost: 700},
@@ -60,13 +62,13 @@ func TestFairForgetsWithTheBucket(t *testing.T) {
 		"her refund after others":  {then: []string{others, "RL.REFUND ada 600 POLICY p"}, cost: 700},
 		"a refill, then others":    {later: 19 * day, then: []string{others}, cost: 700},
 		"a settlement":             {first: " ID a", then: []string{others, "RL.CHECK ada COST 0 ID a END"}, cost: 700},
-		"a shorter window":         {policy: "LIMIT 1000 WINDOW 1s", later: 1000 * millisecond, cost: 1000},
-		"a shorter window, others": {policy: "LIMIT 1000 WINDOW 1h", later: day / 48, then: []string{others}, cost: 590},
+		"a shorter window":         {was: hours, policy: "LIMIT 1000 WINDOW 1s", later: 1000 * millisecond, cost: 1000},
+		"a shorter window, others": {was: hours, policy: "LIMIT 1000 WINDOW 1h", later: day / 48, then: []string{others}, cost: 590},
 		"a higher limit":           {policy: "LIMIT 100000 WINDOW 30d", then: []string{"RL.CHECK bob COST 50000"}, cost: 45000},
 		"a higher burst":           {policy: month + " BURST 10000", then: []string{"RL.CHECK bob COST 5000"}, cost: 3000},
 	} {
 		t.Run(name, func(t *testing.T) {
-			pair := newCeiling(t, "p FAIR client "+month)
+			pair := newCeiling(t, "p FAIR client "+cmp.Or(story.was, month))
 			pair.Expect(0, "RL.CHECK ada COST 600"+story.first, "[1 ")
 			if story.policy != "" {
 				setCeiling(pair, "p FAIR client "+story.policy)

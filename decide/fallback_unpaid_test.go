@@ -166,7 +166,7 @@ func TestFallbackOutcomesAddUp(t *testing.T) {
 			o.Down[1] = down
 		}
 		key := rapid.SampledFrom(keys)
-		o.sender.MustSend("RL.POLICY.SET p LIMIT 5" + monthly)
+		o.sender.MustSend("RL.POLICY.SET p LIMIT 5 BUCKET months" + monthly)
 		t.Repeat(map[string]func(*rapid.T){
 			"check": func(t *rapid.T) { ask(t, "RL.CHECK "+key.Draw(t, "key")) },
 			"allow": func(t *rapid.T) {
@@ -174,8 +174,12 @@ func TestFallbackOutcomesAddUp(t *testing.T) {
 					" ALGO ", algorithms.Draw(t, "algorithm")))
 			},
 			"policy": func(t *rapid.T) {
-				o.sender.MustSend(fmt.Sprint("RL.POLICY.SET p LIMIT ", limits.Draw(t, "limit"), " WINDOW ", windows.Draw(t, "window"),
-					" ALGO ", algorithms.Draw(t, "algorithm"), " ONERROR ", rapid.SampledFrom([]string{"open", "local"}).Draw(t, "mode")))
+				window, algorithm, bucket := windows.Draw(t, "window"), algorithms.Draw(t, "algorithm"), "rates"
+				if window == "1d" && algorithm != "concurrency" { // a quota's bucket keeps its windows
+					bucket = algorithm
+				}
+				o.sender.MustSend(fmt.Sprint("RL.POLICY.SET p LIMIT ", limits.Draw(t, "limit"), " WINDOW ", window, " ALGO ", algorithm,
+					" BUCKET ", bucket, " ONERROR ", rapid.SampledFrom([]string{"open", "local"}).Draw(t, "mode")))
 			},
 			"time": func(t *rapid.T) {
 				o.Advance(rapid.SampledFrom([]int64{300 * millisecond, oneDay / 50, oneDay / 2, oneDay}).Draw(t, "time"))
