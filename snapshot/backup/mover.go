@@ -277,6 +277,7 @@ func (m *Mover) targets(key []byte, b *heldBucket) (prefixes []string) {
 	var why string
 	r, present := m.routes.byPrefix[prefix], m.View.RuleOf(key)
 	meetsNoQuota := present == nil || !isQuota && !policy.IsQuota(present.Spec)
+	fits := isQuota && present != nil && reads(present, spec)
 	switch {
 	case r != nil:
 		readers, why = r.readersOf(plan)
@@ -287,8 +288,11 @@ func (m *Mover) targets(key []byte, b *heldBucket) (prefixes []string) {
 			return []string{prefix}
 		}
 		why = "no policy counts in its windows; apply your policies first, or add --force if you have given up that bucket"
-	case meetsNoQuota, isQuota && reads(present, spec) && !m.routes.gaining[prefix]:
+	case meetsNoQuota, fits && !m.routes.gaining[prefix]:
 		return []string{prefix}
+	case fits:
+		why = fmt.Sprintf("policy %q had left that bucket, and gets the counts of its later one; "+
+			"to keep both, restore the policies too, with --force", present.Name)
 	default: // a rate or a deleted quota, whose bucket now means something else
 		m.Report.Buckets.Ended += int64(len(b.records))
 		return nil

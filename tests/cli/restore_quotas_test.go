@@ -134,20 +134,43 @@ func TestRestoredPlanJoinsThoseThatStay(t *testing.T) {
 func TestCopiesKeepAFormerBucketApart(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		old, fresh := standalone(t), standalone(t)
-		const set = "RL.POLICY.SET pro TIER pro LIMIT 5000 WINDOW 1mo ALGO fixed-window BUCKET "
-		former, present := quotas{proCheck: 900}, quotas{proCheck: 5}
-		expectReply(t, old, set+"pro", ":")
-		former.charge(t, old)
-		expectReply(t, old, set+"pro-2", ":")
-		present.charge(t, old)
+		former, present := chargeTwoBuckets(t, old)
 		expectReply(t, old, "RL.SAVE", "")
 
-		expectReply(t, fresh, set+"pro-2", ":")
+		expectReply(t, fresh, proInBucket+"pro-2", ":")
 		expectRun(t, fresh, "restore --buckets "+old.Dir, 2, `the quota "pro" cannot be restored`, "add --force")
 		present.check(t, fresh)
 		expectRun(t, fresh, "restore --force --buckets "+old.Dir, 0)
 		present.check(t, fresh)
-		expectReply(t, fresh, set+"pro", ":")
+		expectReply(t, fresh, proInBucket+"pro", ":")
 		former.check(t, fresh)
 	})
+}
+
+// The backup has two counts for the one bucket of the cluster.
+func TestRestoreNamesTheCountsOfAFormerBucket(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		old, fresh := standalone(t), standalone(t)
+		former, present := chargeTwoBuckets(t, old)
+		saved := backUp(t, old)
+		expectReply(t, fresh, proInBucket+"pro", ":")
+		expectRun(t, fresh, "restore --dry-run "+saved, 1, `policy "pro" had left that bucket`)
+		expectRun(t, fresh, "restore --force "+saved, 0)
+		present.check(t, fresh)
+		expectReply(t, fresh, proInBucket+"pro", ":")
+		former.check(t, fresh)
+	})
+}
+
+const proInBucket = "RL.POLICY.SET pro TIER pro LIMIT 5000 WINDOW 1mo ALGO fixed-window BUCKET "
+
+// chargeTwoBuckets lets the policy pro count in the bucket pro, and then in pro-2.
+func chargeTwoBuckets(t *testing.T, n *harness.Node) (former, present quotas) {
+	t.Helper()
+	former, present = quotas{proCheck: 900}, quotas{proCheck: 5}
+	expectReply(t, n, proInBucket+"pro", ":")
+	former.charge(t, n)
+	expectReply(t, n, proInBucket+"pro-2", ":")
+	present.charge(t, n)
+	return former, present
 }

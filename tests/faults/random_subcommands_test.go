@@ -154,7 +154,7 @@ func (o *office) restore() bool {
 }
 
 // restoredIn returns the bucket that gets the counts of a backup's bucket, or "". Its plan's BUCKET was then, and is now. Counts
-// follow their policy, and take the place of those that the backup has of the present bucket.
+// follow their policy, and those that the backup has of the present bucket are then refused.
 func restoredIn(bucket, then, now string) string {
 	switch bucket {
 	case then:
