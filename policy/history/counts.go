@@ -29,7 +29,9 @@ func (p *Plan) noteCounts(s State, c Change, now int64) {
 		case Record:
 			p.noteDate(e.Name, after, s.Policies, c, now)
 			selectsPolicies := func(word string) bool { return word != keyWord && word != anchorWord }
-			touchesCounts = touchesCounts || before == nil || after == nil || slices.ContainsFunc(differingWords(before, after), selectsPolicies)
+			if before == nil || after == nil || slices.ContainsFunc(differingWords(before, after), selectsPolicies) {
+				touchesCounts = true
+			}
 		default:
 		}
 	}
@@ -46,7 +48,9 @@ func (p *Plan) notePolicy(name string, current, undone *policy.View) (differs bo
 	undo := policy.Change{Name: name, Old: current.Get(name), New: undone.Get(name)}
 	change := policy.Change{Name: name, Old: undo.New, New: undo.Old}
 	effects := []policy.QuotaEffect{undo.QuotaEffect(undone), change.QuotaEffect(current)}
-	p.ChangesWindows = p.ChangesWindows || slices.Contains(effects, policy.QuotaShortened) || slices.Contains(effects, policy.QuotaRescheduled)
+	if slices.Contains(effects, policy.QuotaShortened) || slices.Contains(effects, policy.QuotaRescheduled) {
+		p.ChangesWindows = true
+	}
 	p.ChangesBuckets = p.ChangesBuckets || slices.Contains(effects, policy.QuotaMoved)
 	return slices.Max(effects) != policy.QuotaUnchanged
 }
