@@ -43,7 +43,7 @@ func SecretWays() []SecretWay {
 	return []SecretWay{
 		forward("header", "canary-a", "", "client=header:X-Api-Key", "/", "X-Api-Key", "$"),
 		forward("bearer", "canary-b", "", "client=header:X-Authorization", "/", "X-Authorization", "Bearer $"),
-		forward("stand-in", "canary-n", "PER User", "client=header:X-Api-Key", "/", "X-Api-Key", "$"),
+		forward("stand-in", "canary-n", "PER User ANCHOR 2024-01-01", "client=header:X-Api-Key", "/", "X-Api-Key", "$"),
 		forward("copied", "canary-c", "PER team", byAddress+"&attr.team=header:X-Auth-Token", "/", "X-Auth-Token", "$"),
 		forward("query", "canary-d", "PER query.key", byAddress, "/?key=$", "Accept", "*/*"),
 		forward("long-query", "canary-e-7f3K9xQ2", "PER query.q", byAddress, "/?q=$", "Accept", "*/*"),

@@ -57,7 +57,7 @@ func TestCorrectedWindowShortensTheWait(t *testing.T) {
 	for _, algo := range []string{"token-bucket", "leaky-bucket", "sliding-log", "sliding-window", "fixed-window"} {
 		c.Expect(t, "RL.ALLOW "+algo+" 1 1h ALGO "+algo, "[:1")
 		expectShortWait("RL.ALLOW " + algo + " 1 1s ALGO " + algo)
-		c.Expect(t, "RL.POLICY.SET p LIMIT 3 WINDOW 1d ALGO "+algo, ":")
+		c.Expect(t, "RL.POLICY.SET p LIMIT 3 WINDOW 23h ALGO "+algo, ":")
 		c.Expect(t, "RL.CHECK "+algo+" COST 3", "[:1")
 		c.Expect(t, "RL.POLICY.SET p LIMIT 3 WINDOW 1s ALGO "+algo, ":")
 		expectShortWait("RL.CHECK " + algo + " COST 3")

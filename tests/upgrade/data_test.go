@@ -84,6 +84,9 @@ func (d *data) store(prefix string) {
 // policy stores a policy for the tier of its own name.
 func (d *data) policy(name, words string) {
 	d.t.Helper()
+	if isPool := strings.Contains(words, "PER ") && !strings.HasSuffix(words, "PER client"); isPool && d.level >= 11 {
+		words += " BUCKET " + name // those of several tiers need one
+	}
 	d.tell("RL.POLICY.SET %[1]s TIER %[1]s %[2]s", name, words)
 }
 

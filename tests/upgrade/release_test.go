@@ -95,10 +95,31 @@ func testRolling(t *testing.T, from, to release) {
 	c.checkSubcommands(leader, to.program)
 	c.checkSubcommands(c.leader(), from.program)
 	restart(leader, to.program)
+	upgrades := to.program == harness.Binary(t)
+	if upgrades {
+		c.awaitNewFeature("-ERR gateway late is too old")
+	}
 	restart(lateGateway, to.program)
+	if upgrades { // the undos need the same feature level
+		c.awaitNewFeature(":")
+	}
 
 	load.stopAndCheck()
 	c.finish(d.script())
+}
+
+// awaitNewFeature waits until the use of a feature that the last release lacks gets a reply with the given start. The
+// members expect an old gateway for some seconds after it has stopped.
+func (c *cluster) awaitNewFeature(want string) {
+	c.t.Helper()
+	const set = "RL.POLICY.SET only-overage TIER only-overage LIMIT 0 OVERAGE 5 WINDOW 1d ALGO fixed-window"
+	c.eventually(func() error {
+		got, err := c.members()[0].Try(set)
+		if err == nil && !strings.HasPrefix(got, want) {
+			err = fmt.Errorf("%s: got %s, want %s", set, got, want)
+		}
+		return err
+	})
 }
 
 func (c *cluster) leader() (found *node) {
