@@ -20,8 +20,8 @@ policies:
   - {name: worker-tokens, tier: worker, scope: tokens, cost: tokens, limit: 1000, window: 365d}
   - {name: worker-pace, tier: worker, scope: rates, endpoint: /hourly, limit: 1, window: 1h, burst: 5, algo: leaky-bucket}
   # For middleware_test.go.
-  - {name: login, endpoint: POST /login, limit: 1, window: 365d}
-  - {name: search, scope: search, endpoint: /search, per: [client, query.q], limit: 1, window: 365d}
+  - {name: login, endpoint: POST /login, limit: 1, window: 366d}
+  - {name: search, scope: search, endpoint: /search, per: [client, query.q], limit: 1, window: 366d}
   - {name: cafe, endpoint: /café, limit: 1, window: 365d}
   - {name: gold, tier: gold, bucket: gold, limit: 10, window: 365d}
   - {name: teams, endpoint: /teams, per: team, limit: 1, window: 365d}
