@@ -202,6 +202,9 @@ func TestDeadlineBeforeTheReply(t *testing.T) {
 		"one owner": check(nil), "two owners": check(keyOn(0, "t")),
 	} {
 		for mode, want := range map[policy.OnError]int64{policy.OnErrorClosed: 5, policy.OnErrorOpen: 3} {
+			if name == "each" { // it charges denied requests too
+				want = 3
+			}
 			synctest.Test(t, func(t *testing.T) {
 				n := newTestNode(t, mode, policy.Policy{Name: "client", Limit: 5, Window: limit.QuotaTTL},
 					policy.Policy{Name: "tier", Limit: 100, Window: int64(time.Hour), Scope: "tier", Per: []string{"tier"}})
