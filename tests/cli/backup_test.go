@@ -40,7 +40,7 @@ func standalone(t *testing.T, flags ...string) *harness.Node {
 }
 
 // newCluster starts nodes that share the slots from the beginning.
-func newCluster(t *testing.T, size int) (nodes []*harness.Node) {
+func newCluster(t *testing.T, size int, flags ...string) (nodes []*harness.Node) {
 	t.Helper()
 	var peers []string
 	for range size {
@@ -48,7 +48,7 @@ func newCluster(t *testing.T, size int) (nodes []*harness.Node) {
 	}
 	for i, bus := range peers {
 		n := harness.NewNode(t, fmt.Sprint("n", i+1))
-		n.Flags = harness.ProxyFlags("--on-error", "error")
+		n.Flags = append(harness.ProxyFlags("--on-error", "error"), flags...)
 		nodes = append(nodes, n.Start(t, "--bus-addr", bus, "--peers", strings.Join(peers, ","), "--bootstrap-expect", fmt.Sprint(size)))
 	}
 	for _, n := range nodes {
@@ -225,12 +225,12 @@ func TestRestoreDirectoriesOfNodesStoppedInTurn(t *testing.T) {
 func TestRestoreOfDirectoriesLeavesMarksBehind(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		old := newCluster(t, 3)
-		monthlyQuotas(t, old[0])
-		harness.WaitPolicy(t, old, "monthly")
+		expectReply(t, old[0], "RL.POLICY.SET rate LIMIT 100 WINDOW 23h", ":")
+		harness.WaitPolicy(t, old, "rate")
 		old[2].Kill(t)
 		<-time.After(10 * time.Second)
 		for i := range 30 {
-			old[0].Do(t, fmt.Sprintf("RL.RESET c%d POLICY monthly", i))
+			old[0].Do(t, fmt.Sprintf("RL.RESET c%d POLICY rate", i))
 		}
 		<-time.After(2 * time.Second)
 		command := "restore --buckets"

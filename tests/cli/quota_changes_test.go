@@ -88,7 +88,8 @@ func TestAPreviousWindowIsACount(t *testing.T) {
 
 func TestWindowsStayWhileCountsAreMissing(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
-		nodes := newCluster(t, 5)
+		nodes := newCluster(t, 5, "--voters", "5")
+		servertest.Eventually(t, "five voters", func() bool { return nodes[0].Status(t)["voters_alive"] == "5" })
 		expectReply(t, nodes[0], "RL.POLICY.SET q"+monthly, ":")
 		nodes[3].Kill(t)
 		nodes[4].Kill(t)

@@ -15,7 +15,7 @@ import (
 func applyEntries(t *testing.T, all []*harness.Node, entries ...string) (exit int, output string) {
 	t.Helper()
 	file := servertest.WriteFile(t, "limits.yaml", "policies:\n- {"+strings.Join(entries, "}\n- {")+"}\n")
-	expectOutput(t, all[0], "policies apply "+file, 0, "added")
+	expectOutput(t, all[0], "policies apply --yes "+file, 0, "added")
 	<-time.After(time.Second) // in simulated time
 	r := harness.Run(t, "policies", "check", "--strict", file)
 	return r.Exit, strings.Join(strings.Fields(r.Stdout+r.Stderr), " ")
