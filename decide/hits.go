@@ -174,7 +174,7 @@ func (c *blockingCall) startHit(index int, h *Hit, op byte, req limit.Request, n
 	}
 	s.queue = &p.queue
 	s.answered.Store(false)
-	s.ownKey(&s.buckets[0]) // the request can outlast the call
+	s.ownKey(&s.buckets[0])   // the request can outlast the call
 	if op == owner.OpDecide { // an overdraft is charged even if the request is denied, so nothing has to undo it
 		s.nameCharge()
 	}

@@ -21,7 +21,7 @@ func TestOverageOutlasts(t *testing.T) {
 			o.charge(100)
 		},
 		"a sender with other windows": func(o *owner) { o.decideBy(o.view.Set(o.rules(metered+" ZONE Asia/Tokyo")...), take(100)) },
-		"a fallback": func(o *owner) { o.must(o.Accounts.Add(0, o.unpaid(100), o.now)) },
+		"a fallback":                  func(o *owner) { o.must(o.Accounts.Add(0, o.unpaid(100), o.now)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := newOwner(t, metered)

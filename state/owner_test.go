@@ -122,17 +122,18 @@ func recordChange(tier, anchor string) *policy.RecordChange {
 	return &policy.RecordChange{Name: "c", Tier: &tier, Anchor: &anchor}
 }
 
-func (o *owner) undo(id uint64) uint64 {
+func (o *owner) undo(id uint64) {
 	before, after := o.before[id-1], append(o.before, o.view)[id]
 	if before.Records() != after.Records() {
 		old, _ := before.Records().Get("c")
-		return o.change(nil, recordChange(old.Tier, old.Anchor), id)
+		o.change(nil, recordChange(old.Tier, old.Anchor), id)
+		return
 	}
 	var rules []*policy.Rule
 	for rule := range before.From("") {
 		rules = append(rules, rule)
 	}
-	return o.change(rules, nil, id)
+	o.change(rules, nil, id)
 }
 
 // wait lets time pass, and does what a node does in the background.

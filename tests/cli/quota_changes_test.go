@@ -80,7 +80,7 @@ func TestAPreviousWindowIsACount(t *testing.T) {
 		expectReply(t, n, set+"2d", ":")
 		expectReply(t, n, set+"1d", ":")
 		expectReply(t, n, proCheck, "[:1 :5 :4 ")
-		time.Sleep(time.Until(end)) // simulated
+		<-time.After(time.Until(end)) // simulated
 		expectReply(t, n, proCheck+" COST 0", "[:1 :5 :5 ")
 		expectError(t, n, set+"2d", "-ERR WINDOW")
 	})

@@ -87,7 +87,7 @@ func TestRestoreAddsUpSeparatePlans(t *testing.T) {
 			expectReply(t, fresh, "RL.POLICY.SET "+plan+" TIER "+plan+day, ":")
 		}
 		quotas{proCheck: 30, "RL.CHECK acme TIER free": 4, "RL.CHECK bob TIER pro": 50, "RL.CHECK bob TIER free": 6}.charge(t, old)
-		time.Sleep(time.Until(end)) // simulated
+		<-time.After(time.Until(end)) // simulated
 		quotas{proCheck: 1200, "RL.CHECK acme TIER free": 100, "RL.CHECK bob TIER pro": 7}.charge(t, old)
 		expectReply(t, old, "RL.GRANT acme 9 POLICY pro", "")
 		expectReply(t, old, "RL.GRANT acme 1 POLICY free", "")

@@ -8,8 +8,8 @@ import (
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
-// lastMinute is the end of a window, in which a changed billing date waits for the next end.
-const lastMinute = time.Minute
+// tooLateForADate is the end of a window, in which a changed billing date waits for the next end.
+const tooLateForADate = time.Minute
 
 // switchesDates reports whether some billing dates are changed before the traffic of a seed begins. That takes an idle
 // minute, which costs five nodes almost two seconds of CPU, so half of their seeds go without it.
@@ -35,7 +35,7 @@ func (o *office) changeBillingDates() {
 	if q, output := o.importRecords(o.Nodes[0], file); q.outcome != executed {
 		o.t.Fatal(output)
 	}
-	<-time.After(lastMinute)
+	<-time.After(tooLateForADate)
 }
 
 // setBillingDates gives some customers their first record, with a billing date that passes soon.

@@ -85,7 +85,7 @@ func (o *office) addAccount(p *plan, i int) *account {
 	if p.words == monthly && !a.stranger && i%5 != 2 {
 		a.date = o.secondsAhead(3, 25)
 		if switchesDates(o.seed) {
-			a.date, a.switches = a.date.Add(lastMinute), i%5 == 4
+			a.date, a.switches = a.date.Add(tooLateForADate), i%5 == 4
 		}
 	}
 	o.ledger.accounts = append(o.ledger.accounts, a)

@@ -52,7 +52,7 @@ type restoreRun struct {
 	*call
 
 	options  backup.Options
-	only     []backup.Kind // none means all
+	only     []backup.Kind  // none means all
 	copies   *backup.Copies // set with --buckets
 	progress progress
 	result   backup.Report
