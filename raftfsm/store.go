@@ -299,13 +299,18 @@ func (s *store) SetUint64(key []byte, value uint64) error {
 		s.voteTerm = value
 		return nil
 	}
-	return s.write(func() (bool, error) {
+	err := s.write(func() (bool, error) {
 		if invariant.Checked && string(key) == termKey {
 			stored, _ := s.bolt.GetUint64(key) // 0 before the first write
 			invariant.Hold(value >= stored, "the term of node %s falls from %d to %d", s.room.node, stored, value)
 		}
 		return false, s.bolt.SetUint64(key, value)
 	})
+	if string(key) == termKey {
+		// Raft panics on this error. The node is stopping because of it, and its store takes no vote or entry in that term.
+		return nil
+	}
+	return err
 }
 
 // Get implements raft.StableStore.

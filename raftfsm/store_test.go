@@ -418,3 +418,19 @@ func TestConfigIsChecked(t *testing.T) {
 		}
 	}
 }
+
+// Raft panics if it cannot save a term, which would keep the node from stopping in order.
+func TestFailedStoreTakesATermAndNothingElse(t *testing.T) {
+	n, err := Open(testConfig(t.TempDir(), "n1", make(chan error, 1)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	_ = n.store.begin(0)(errors.New("the disk is gone"))
+	if err := n.store.SetUint64([]byte(termKey), 99); err != nil {
+		t.Error(err)
+	}
+	if n.store.Set([]byte(voteCandidateKey), []byte("n2")) == nil || n.store.StoreLog(&raft.Log{Index: 99, Term: 99}) == nil {
+		t.Error("the store has taken a vote or an entry")
+	}
+}
