@@ -67,10 +67,7 @@ func (sc *Schedules) reschedule(sl *slot, e *entry, seen seenView, now int64) {
 		return
 	}
 	stored := sc.specs.at(e.bits)
-	spec, _, charged := seen.view.Schedule(e.key(), now)
-	if !charged {
-		spec, _ = seen.view.ScheduleOfLeft(e.key(), *stored, now)
-	}
+	spec, _ := scheduleOf(seen.view, e.key(), *stored, now)
 	if limit.Reschedules(*stored, spec) && !sc.specs.nearlyFull() {
 		sc.store.Accounts.edit(new(sc.store.locateEntry(sl, e)), now, func(a *loaded) { a.Reschedule(spec) })
 	}
@@ -91,17 +88,26 @@ func (sc *Schedules) since(sl *slot, e *entry, stored, spec *limit.Spec, now int
 	case stored == spec:
 		return now // it needs none
 	case stored.Calendar != spec.Calendar && e.policy() && limit.Reschedules(*stored, *spec): // the first test avoids two copies
-		schedule := sc.of(sc.store.view(), e.key(), now)
+		schedule := sc.of(sc.store.view(), e.key(), *stored, now)
 		return schedule.ChangedAt(new(sc.store.Accounts.countOf(sl, e, now)), *spec)
 	}
 	return e.charged(now)
 }
 
-// of returns what view, the node's policies, says about the windows of the bucket with a key.
-func (sc *Schedules) of(view *policy.View, key []byte, now int64) (schedule account.Schedule) {
-	schedule.Spec, schedule.Since, _ = view.Schedule(key, now)
+// scheduleOf is policy.View.Schedule, also for a bucket that its quota has left. last is the spec of its count, or zero.
+func scheduleOf(view *policy.View, key []byte, last limit.Spec, now int64) (spec limit.Spec, since int64) {
+	spec, since, charged := view.Schedule(key, now)
+	if !charged {
+		return view.ScheduleOfLeft(key, last, now)
+	}
+	return spec, since
+}
+
+// of returns what view, the node's policies, says about the windows of the bucket with a key. last is as for scheduleOf.
+func (sc *Schedules) of(view *policy.View, key []byte, last limit.Spec, now int64) (schedule account.Schedule) {
+	schedule.Spec, schedule.Since = scheduleOf(view, key, last, now)
 	if schedule.Since != 0 {
-		schedule.Former, schedule.FormerSince, _ = view.Schedule(key, schedule.Since-1)
+		schedule.Former, schedule.FormerSince = scheduleOf(view, key, last, schedule.Since-1)
 	}
 	if seen := sc.seen.Load(); seen != nil {
 		schedule.SeenAt = seen.at
