@@ -426,3 +426,52 @@ func TestBackupOfABucketThatHasJustArrived(t *testing.T) {
 	other.restoreAll(backup, RestoreOptions{})
 	other.expectBoth(0, 98)
 }
+
+// The owner has not learned of the undo yet, so it has no policy for the bucket that another node charges.
+func TestLeftBucketEndsAtItsClientsDate(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(100)
+	id := o.apply(month + " BUCKET other")
+	o.record("", "")
+	o.wait(second)
+	o.record("pro", soon)
+	o.now += 2 * day
+	o.Schedules.Follow(o.view, o.now)
+	lagging := o.view
+	o.undo(id)
+	undone := o.view
+	o.view = lagging
+	o.decideBy(undone, take(5))
+	o.view = undone
+	o.expectBoth(5, 100)
+}
+
+// The failed owner has charged a request with ONCE in the previous window, and a fallback has allowed it too.
+func TestRetryIsTakenFromItsOwnWindow(t *testing.T) {
+	o := newOwner(t, month)
+	o.wait(10*day - minute)
+	request, unpaid := limit.Request{ID: 1, Cost: 11, Once: true}, Record{Key: o.ask().Key, Policy: true, Spec: o.ask().Spec}
+	limit.Decide(unpaid.Spec, unpaid.Spec, &unpaid.Bucket, o.now, limit.Request{ID: request.ID, Cost: request.Cost})
+	o.charge(100)
+	replica := o.copy()
+	o.decideBy(o.view, request)
+	o.wait(2 * minute)
+	o.charge(50)
+	failed := o.failOver(replica)
+	o.must(o.Accounts.Add(0, &unpaid, o.now))
+	o.mergeAll(failed)
+	o.expectBoth(50, 111)
+}
+
+// The failed owner's copy returns before the retry of a request that the replica has missed.
+func TestRetryAfterTheReturnCountsOnce(t *testing.T) {
+	o := newOwner(t, month)
+	o.charge(100)
+	replica, request := o.copy(), limit.Request{ID: 1, Cost: 11, Once: true}
+	o.decideBy(o.view, request)
+	failed := o.failOver(replica)
+	o.mergeAll(failed)
+	o.decideBy(o.view, request)
+	o.mergeAll(failed)
+	o.expectUsed(111)
+}

@@ -187,12 +187,17 @@ func (gs *Gaps) receiptsOf(sl *slot, e *entry, ids *limit.Reservations) (all []R
 }
 
 // withoutReceipts returns the count of r, a returning copy with a slot version, without the requests that a later owner
-// has charged again.
-func (gs *Gaps) withoutReceipts(slot uint16, r *Record, version uint64, now int64) *account.Count {
+// has charged again. Those of an earlier window are not in that count, so they leave the account a instead.
+func (gs *Gaps) withoutReceipts(a *account.Account, slot uint16, r *Record, version uint64) *account.Count {
 	c, at := r.count(), gs.store.locateRecord(slot, r)
 	for _, ended := range c.Bucket.Reservations.Ended() {
-		if again := at.slot.gaps.receipts[receiptKey{at.hash, ended.ID}]; again.Gap > version {
-			c.Deduct(again.Units, now)
+		again := at.slot.gaps.receipts[receiptKey{at.hash, ended.ID}]
+		switch {
+		case again.Gap <= version:
+		case a.DeductEnded(c, ended.At, again.Units):
+			gs.keepReceipt(&at, ended.ID, 0) // the copy may come again
+		default:
+			c.Deduct(again.Units, a.Now)
 		}
 	}
 	return c
