@@ -50,6 +50,7 @@ func (o *handovers) handOver(to raftfsm.Member, slots []raftfsm.SlotVersion) err
 	n := o.n
 	o.running <- struct{}{}
 	defer func() { <-o.running }()
+	n.flushResets() // the node may be about to be removed, and then can write nothing
 	l, begun := n.leases.Load(), n.cfg.Now()
 	for _, s := range slots {
 		// After a restart, a slot must not move until newer data has been fetched from its replica.

@@ -103,3 +103,23 @@ func TestResetsOfAQuotaAreRecorded(t *testing.T) {
 		q.expectExact(n)
 	})
 }
+
+// The second reset comes in the pause after the write of the first.
+func TestResetsOfARemovedNodeAreRecorded(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		leader, others := harness.WaitLeader(t, harness.BalancedNodes(t)...)
+		leaving := others[0]
+		leaving.Do(t, "RL.POLICY.SET rate LIMIT 5 WINDOW 1h")
+		harness.WaitPolicy(t, append(others, leader), "rate")
+		for _, client := range []string{"first", "second"} {
+			leaving.Do(t, "RL.CHECK "+client)
+			leaving.Do(t, "RL.RESET "+client+" POLICY rate")
+			<-time.After(100 * time.Millisecond) // in simulated time
+		}
+		leader.Do(t, "RL.NODE.REMOVE "+leaving.Name)
+		<-time.After(2 * time.Second)
+		if history := runOn(t, leader, "history"); !strings.Contains(history, "second") {
+			t.Errorf("the history lacks the second reset: %s", history)
+		}
+	})
+}
