@@ -124,6 +124,9 @@ func (b Backup) Restore(ctx context.Context, chunk []byte, o backup.Options, rep
 		if err != nil {
 			return fmt.Errorf("slot %d cannot be restored: %w", pending[0], err)
 		}
+		if err := ctx.Err(); err != nil { // the operator has given up, and may be resetting buckets by now
+			return err
+		}
 	}
 	return nil
 }

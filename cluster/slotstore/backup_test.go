@@ -158,6 +158,26 @@ func TestRestoreReportsWhatItCannotStore(t *testing.T) {
 	}
 }
 
+func TestRestoreStopsWhenItsCallerGivesUp(t *testing.T) {
+	from, to := newTestMembers(t, 1<<20), newTestMembers(t, 1<<20)
+	for i := range 20 {
+		from.charge(t, fmt.Sprint("key", i), 1)
+	}
+	ctx, giveUp := context.WithCancel(t.Context())
+	calls := 0
+	to.before = func(string) error {
+		calls++
+		giveUp()
+		return nil
+	}
+	err := Backup{from}.Read(t.Context(), func(chunk []byte) error {
+		return Backup{to}.Restore(ctx, chunk, backup.Options{}, &backup.Report{})
+	})
+	if !errors.Is(err, context.Canceled) || calls != 1 {
+		t.Errorf("got %v after %d calls, want an end after the first", err, calls)
+	}
+}
+
 // lateMembers learns only after its second call that slot 3 has gone from b to a.
 type lateMembers struct {
 	*testMembers
