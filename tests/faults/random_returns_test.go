@@ -5,6 +5,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/rlserver/rlserver/state"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
@@ -32,12 +33,22 @@ func (r *randomRun) loseAndReturnCounts() {
 		return sum, awaited
 	}
 	want, _ := used()
+	var doomed []uint16 // the slots with both copies on the nodes that die
+	for i, n := range dead {
+		doomed = append(doomed, r.SlotsWhere(r.t, n, func(name string) bool { return name == dead[1-i].Name })...)
+	}
+	lost := 0
+	for _, a := range customers {
+		if !a.plan.byKey && slices.Contains(doomed, state.Slot([]byte(a.name))) {
+			lost++
+		}
+	}
 	for _, n := range dead {
 		r.end(n, syscall.SIGKILL)
 	}
 	expectAllServed(r.t, alive...)
-	if _, awaited := used(); awaited == 0 {
-		r.t.Fatal("no customer had both copies on the dead nodes")
+	if _, awaited := used(); awaited < lost {
+		r.t.Errorf("the usage of %d customers is refused, but %d had both copies on the dead nodes", awaited, lost)
 	}
 	r.ask(alive[0], customers, func(a *account) (string, *entry) { return chargeOf(a, 1) })
 	want += int64(len(customers))
