@@ -2,6 +2,7 @@ package decide_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/rlserver/rlserver/policy"
 	"github.com/rlserver/rlserver/tests/memcluster"
@@ -48,14 +49,16 @@ func TestOwnersNewerPolicyDecides(t *testing.T) {
 	pair.Expect(0, check, `[1 20 15 0 900000 "p" 3 20 3600000 0]`)
 }
 
-// An owner that lags could keep no count for an undo, so it starts a quota's bucket in the windows that it knows.
+// An owner that lags starts a quota's bucket in the windows that it knows.
 func TestOwnersWindowsStartAQuota(t *testing.T) {
-	var policies [2]memcluster.Policies
-	pair := memcluster.NewPair(t, policy.OnErrorClosed, func(i int, cfg *memcluster.Config) { cfg.Policies = &policies[i] })
-	client := memcluster.KeyOn(1, "client")
-	setOnBoth(t, pair, "RL.POLICY.SET p LIMIT 10 WINDOW 24h")
-	pair.Nodes[0].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1s FORCE")
-	pair.Expect(0, "RL.CHECK "+client+" COST 5", `[1 10 5 0 43200000 `)
+	synctest.Test(t, func(t *testing.T) { // the search for counts has a timeout
+		var policies [2]memcluster.Policies
+		pair := memcluster.NewPair(t, policy.OnErrorClosed, func(i int, cfg *memcluster.Config) { cfg.Policies = &policies[i] })
+		client := memcluster.KeyOn(1, "client")
+		setOnBoth(t, pair, "RL.POLICY.SET p LIMIT 10 WINDOW 24h")
+		pair.Nodes[0].MustSend("RL.POLICY.SET p LIMIT 10 WINDOW 1s FORCE")
+		pair.Expect(0, "RL.CHECK "+client+" COST 5", `[1 10 5 0 43200000 `)
+	})
 }
 
 // The owner ignores its newer version of a policy if that version has other conditions, has another
