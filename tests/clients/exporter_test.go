@@ -23,13 +23,20 @@ func TestExporter(t *testing.T) {
 		servertest.Missing(t, "%s, from %s", "redis_exporter", byApt+"prometheus-redis-exporter")
 	}
 	server := startServer(t)
+	// The connection stays open, because the server may count a closed one for a moment.
+	client := dial(t, server)
 	for _, words := range [][]string{
+		// Every command counts as slow, so the log is full however busy the machine is.
+		{"CONFIG", "SET", "slowlog-log-slower-than", "0", "slowlog-max-len", "1"},
 		{"RL.ALLOW", "a", "1", "1h"},
 		{"RL.ALLOW", "a", "1", "1h"},
 		{"CL.THROTTLE", "b", "1", "2", "3600"},
 		{"RL.ALLOW", "b"},
 	} {
-		sendCommand(t, server, words...)
+		client.send(t, words)
+		if _, err := client.receive(); err != nil {
+			t.Fatal(err)
+		}
 	}
 
 	metrics := scrape(t, path, server)
@@ -41,10 +48,10 @@ func TestExporter(t *testing.T) {
 		`redis_commands_total{cmd="cl.throttle"}`:             "1",
 		`redis_commands_rejected_calls_total{cmd="rl.allow"}`: "1",
 		"redis_total_error_replies":                           "1",
-		"redis_connected_clients":                             "1",
+		"redis_connected_clients":                             "2",
 		"redis_cluster_enabled":                               "0",
 		"redis_loading_dump_file":                             "0",
-		"redis_slowlog_length":                                "0",
+		"redis_slowlog_length":                                "1",
 	} {
 		if got := metrics[name]; got != want {
 			t.Errorf("%s is %q, want %q", name, got, want)
