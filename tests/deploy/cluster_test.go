@@ -174,11 +174,34 @@ func TestJobAppliesValues(t *testing.T) {
 			t.Errorf("the job printed:\n%swant %q", got, want)
 		}
 	}
-	expect("+ shop", "+ blog", "+ login", "+ large", "2 added, 0 changed, 0 deleted\n+")
+	const twoAdded = "\n2 added, 0 changed, 0 deleted\n"
+	expect("+ blog", "+ shop"+twoAdded, "+ large", `"POST /login"`+twoAdded)
 	expect("nothing to change\nnothing to change\n")
 	k.flags += "--set prune=true"
 	k.scale(t, 3)
 	expect("- manual", "0 added, 0 changed, 1 deleted")
+}
+
+func TestJobNeedsConfirmationOfHarm(t *testing.T) {
+	k := install(t, buildImage(t), fullValues, 3)
+	k.waitSettled(t, "install")
+	k.runJob(t)
+	for _, command := range []string{"RL.POLICY.SET monthly LIMIT 9 WINDOW 1mo ALGO fixed-window", "RL.CHECK acme"} {
+		if reply := k.admin(t, k.running()[0], command); strings.HasPrefix(reply, "-") {
+			t.Fatalf("%s: %s", command, reply)
+		}
+	}
+
+	k.flags += "--set prune=true"
+	k.scale(t, 3)
+	if printed, err := k.tryJob(t); err == nil || !strings.Contains(printed, "--yes") {
+		t.Fatalf("the job ended with the error %v, and printed:\n%s", err, printed)
+	}
+	k.flags += " --set confirmHarmfulChanges=true"
+	k.scale(t, 3)
+	if printed := k.runJob(t); !strings.Contains(printed, "- monthly") {
+		t.Errorf("the confirmed job printed:\n%s", printed)
+	}
 }
 
 // Helm checks nothing in a rollback, so the guide says how to undo one to a single pod.

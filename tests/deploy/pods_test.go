@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -166,7 +167,17 @@ func (k *installation) admin(t *testing.T, c *container, command string) string 
 }
 
 // runJob runs the containers of the job that applies the values, and returns their output.
-func (k *installation) runJob(t *testing.T) (printed string) {
+func (k *installation) runJob(t *testing.T) string {
+	t.Helper()
+	printed, err := k.tryJob(t)
+	if err != nil {
+		t.Fatalf("the job failed: %v\n%s", err, printed)
+	}
+	return printed
+}
+
+// tryJob is runJob for a job that may fail.
+func (k *installation) tryJob(t *testing.T) (printed string, failure error) {
 	t.Helper()
 	target := k.running()[0]
 	target.names = append(target.names, k.manifest["Service/rlserver-admin"].text("metadata.name")+".limits.svc")
@@ -174,10 +185,12 @@ func (k *installation) runJob(t *testing.T) (printed string) {
 	for _, spec := range pod.at("containers").list() {
 		c := k.newContainer(t, k.image, "job")
 		k.prepare(t, c, pod, spec)
-		printed += output(t, c.command(slices.Concat(k.image.entrypoint, c.args)))
+		out, err := c.command(slices.Concat(k.image.entrypoint, c.args)).CombinedOutput()
+		printed += string(out)
+		failure = errors.Join(failure, err)
 	}
 	target.names = target.names[:1]
-	return printed
+	return printed, failure
 }
 
 // get requests a path from a named port of a pod. It returns the body of a 200 response.
