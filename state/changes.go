@@ -47,7 +47,9 @@ func chunkSetOf(index uint32) chunkSet { return 1 << (index % 64) }
 // markDirty marks e as changed, so that the given collectors (journal, replica) read it. It skips
 // those that will reread the whole slot anyway. sl must be locked.
 func (ch *Changes) markDirty(sl *slot, e *entry, collectors Collector) {
-	collectors &^= sl.resync
+	if collectors &^= sl.resync; collectors == 0 {
+		return
+	}
 	c, place := sl.placeOf(e)
 	for i := range collectorCount {
 		if collectors&(1<<i) != 0 {
@@ -140,7 +142,7 @@ func (ch *Changes) Changed(w Collector, slot uint16, now int64, visit Visit) {
 		if len(b.records) > 0 || first && dirty {
 			visit(b.lossAt, b.records)
 		}
-		b.slice.Check()
+		b.yieldSometimes()
 	}
 }
 

@@ -112,7 +112,8 @@ func (s *Store) decideNew(q *decideArgs, d *limit.Decision, reserved int64) (nee
 		if !d.Make(&q.spec, &q.spec, &q.bucket, q.now, q.now, &q.req) {
 			return false
 		}
-		q.fullIn, need = fullInAtLeast(d), newBytes(len(q.key), &q.bucket)+specBytes
+		q.decided(d)
+		need = newBytes(len(q.key), &q.bucket) + specBytes
 		if !s.specs.nearlyFull() && (need <= reserved || s.memory.reserve(need-reserved)) {
 			reserved, need = max(reserved, need), 0
 		}
@@ -136,7 +137,7 @@ func (s *Store) charge(e *entry, stored *limit.Spec, q *decideArgs, d *limit.Dec
 	since := s.Schedules.since(q.slot, e, stored, &q.spec, q.now)
 	return s.apply(&q.change, e, func() (taken bool) {
 		taken = d.Make(stored, &q.spec, &q.bucket, since, q.now, &q.req)
-		q.fullIn = fullInAtLeast(d)
+		q.decided(d)
 		return taken
 	}), nil
 }
