@@ -47,6 +47,10 @@ type Reader struct {
 	specs   []limit.Spec
 	partial partialBucket
 
+	// The last spec that was decoded, and its encoding.
+	lastSpec     limit.Spec
+	lastSpecText []byte
+
 	// The last terms that were decoded, and the key that had them.
 	lastTerms    *account.Terms
 	lastTermsKey []byte
@@ -297,7 +301,7 @@ func (r *Reader) readSpecs(d *decoder) {
 	}
 	r.specs = r.specs[:0]
 	for range n {
-		spec := d.spec()
+		spec := r.readSpec(d)
 		if needsFormat2(spec) && r.format < 2 {
 			d.Fail(errors.New("a spec needs format 2"))
 		}
@@ -306,6 +310,21 @@ func (r *Reader) readSpecs(d *decoder) {
 		}
 		r.specs = append(r.specs, spec)
 	}
+}
+
+// readSpec decodes a spec. It checks one only if it differs from the last, because most sections repeat that.
+func (r *Reader) readSpec(d *decoder) limit.Spec {
+	ahead := d.Reader
+	text := ahead.Rest()
+	if len(r.lastSpecText) > 0 && bytes.HasPrefix(text, r.lastSpecText) {
+		d.Take(len(r.lastSpecText))
+		return r.lastSpec
+	}
+	spec := d.spec()
+	if d.Err() == nil {
+		r.lastSpec, r.lastSpecText = spec, append(r.lastSpecText[:0], text[:len(text)-d.Len()]...)
+	}
+	return spec
 }
 
 // readRecord decodes the next record and adds it to r.slot. If a bucket spans several records, they

@@ -32,15 +32,22 @@ type chunkWriter struct {
 	send func(chunk []byte) error
 	buf  *bytes.Buffer
 	w    *snapshot.Writer // nil while no chunk is open
-	last int64            // when the last section was written
+	last int64            // the time of the last section
+	uses int              // how many sections of the open chunk have been written
 	err  error            // the first error; it stops all further writes
 }
 
 // slot stamps a section (bucket records of one slot) with the current time and appends it to the
 // buffered chunk. It sends the chunk once that has reached c.size bytes.
+//
+// Several sections share one reading of the clock, which takes a sixth of the time for a small one. The microseconds
+// by which that is old count as transit time.
 func (c *chunkWriter) slot(section *snapshot.Slot) {
-	section.Written = c.now()
-	c.last = section.Written
+	if c.uses%cpucache.Batch == 0 {
+		c.last = c.now()
+	}
+	c.uses++
+	section.Written = c.last
 	if c.w == nil && c.err == nil {
 		c.buf.Reset()
 		c.w, c.err = snapshot.NewWriter(c.buf, snapshot.Header{Written: section.Written})
@@ -60,7 +67,7 @@ func (c *chunkWriter) end() {
 			c.err = c.send(c.buf.Bytes())
 		}
 	}
-	c.w = nil
+	c.w, c.uses = nil, 0
 }
 
 // readChunk decodes bucket data from another node, and calls apply for each section (bucket records
