@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/rlserver/rlserver/internal/base/background"
 )
 
 // latencyLanes is the number of shards of a Latency. Sharding keeps CPU cores from contending for
@@ -132,15 +134,11 @@ type samples struct {
 
 // keepHistory reads the node's statistics once per second until the server stops.
 func (s *Server) keepHistory() {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
 	for {
 		snapshot := s.cfg.Node.Snapshot()
 		s.history.add(&snapshot.Latency)
-		select {
-		case <-s.ctx.Done():
+		if !background.Sleep(s.ctx, background.UntilTick(time.Second)) {
 			return
-		case <-tick.C:
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/admin"
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/base/topk"
 	"github.com/rlserver/rlserver/policy/envoyconfig"
 	"github.com/rlserver/rlserver/report/activity"
@@ -139,13 +140,11 @@ func ruleTotals(answers []envoyconfig.AnswerCount) []activity.RuleRate {
 func (n *Node) trackActivity(ctx context.Context) {
 	marks := time.NewTicker(activity.MarkInterval)
 	defer marks.Stop()
-	reports := time.NewTicker(reportInterval)
-	defer reports.Stop()
 	for {
 		select {
 		case <-marks.C:
 			n.meter.Mark(n.clock.Elapsed())
-		case <-reports.C:
+		case <-time.After(background.UntilTick(reportInterval)):
 			if n.gateway != nil {
 				n.gateway.SendActivity(n.ownActivity())
 				n.gateway.SendDenials(&n.denials)

@@ -56,7 +56,7 @@ func (b *Bus) provenConns(match func(*Conn) bool) (found []*Conn) {
 // closed. It never waits for a peer.
 func (b *Bus) closeRevoked() {
 	var failedChecks map[*Conn]int
-	for background.Sleep(b.stopping, secretsEvery) {
+	for background.Sleep(b.stopping, background.UntilTick(secretsEvery)) {
 		keys, before := b.cfg.Credentials().peerKeys, failedChecks
 		failedChecks = map[*Conn]int{}
 		for _, c := range b.provenConns(func(c *Conn) bool { return !slices.Contains(keys[c.peer.Role], c.proof.peer) }) {
@@ -69,7 +69,7 @@ func (b *Bus) closeRevoked() {
 
 // keepRenewing renews each dialed connection until both ends have shown the secret in use.
 func (b *Bus) keepRenewing() {
-	for background.Sleep(b.stopping, secretsEvery) {
+	for background.Sleep(b.stopping, background.UntilTick(secretsEvery)) {
 		keys := b.cfg.Credentials().peerKeys[RoleMember]
 		if len(keys) == 0 {
 			continue

@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/rlserver/rlserver/internal/base/background"
 )
 
 // useHugePages asks the kernel to back the growing heap with 2 MB pages, until ctx ends. With a
 // million keys, page table lookups for 4 KB pages cause half of a decision's wait for memory.
 // Neither Go's runtime nor most systems enable huge pages by default.
 func useHugePages(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
 	for advised := uintptr(0); ; {
 		// Request huge pages only for the new part of the heap. In the old part, merging pages that
 		// the runtime has released would block a core for some milliseconds per page.
@@ -25,10 +25,8 @@ func useHugePages(ctx context.Context) {
 			memoryRange{max(heap.begin, advised), heap.end}.useHugePages()
 			advised = heap.end
 		}
-		select {
-		case <-ctx.Done():
+		if !background.Sleep(ctx, background.UntilTick(time.Second)) {
 			return
-		case <-tick.C:
 		}
 	}
 }

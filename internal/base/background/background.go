@@ -70,18 +70,16 @@ func Sleep(ctx context.Context, delay time.Duration) bool {
 	}
 }
 
-// Every calls task at each multiple of interval, until ctx is done. The task's own time does not shift
-// the later calls, so tasks that began together keep waking the process together.
+// UntilTick returns the time until the clock shows the next multiple of interval. Tasks that wait for it wake the
+// process together, and waking costs an idle node more than its work.
+func UntilTick(interval time.Duration) time.Duration {
+	return interval - time.Duration(Now().UnixNano())%interval
+}
+
+// Every calls task at each multiple of interval, until ctx is done; see UntilTick.
 func Every(ctx context.Context, interval time.Duration, task func()) {
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			task()
-		}
+	for Sleep(ctx, UntilTick(interval)) {
+		task()
 	}
 }
 
