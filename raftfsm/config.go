@@ -90,7 +90,6 @@ func (c *Config) validate() error {
 // two-core machine.
 const (
 	electionTimeout   = 500 * time.Millisecond
-	leaseTimeout      = 400 * time.Millisecond
 	standaloneTimeout = 50 * time.Millisecond // election and lease timeout; short, as no other node competes
 	commitTimeout     = 10 * time.Millisecond // followers learn of a commit after once to twice this time
 	rpcTimeout        = 2 * time.Second
@@ -100,6 +99,10 @@ const (
 	storeTimeout        = 5 * time.Second
 	maintenanceInterval = 250 * time.Millisecond
 )
+
+// IdleBeat is the interval at which idle nodes hear from each other, times Config.Multiplier. It is no divisor of a
+// second, so that its calls cannot keep missing a regular stall.
+const IdleBeat = 190 * time.Millisecond
 
 // Size limits for Raft.
 const (
@@ -117,7 +120,7 @@ func (n *Node) raftConfig() *raft.Config {
 	c.LocalID = raft.ServerID(n.id)
 	c.HeartbeatTimeout = n.scaled(electionTimeout)
 	c.ElectionTimeout = n.scaled(electionTimeout)
-	c.LeaderLeaseTimeout = n.scaled(leaseTimeout)
+	c.LeaderLeaseTimeout = n.scaled(electionTimeout)
 	if n.cfg.Stream == nil {
 		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = standaloneTimeout, standaloneTimeout, standaloneTimeout
 	}

@@ -197,7 +197,7 @@ func (n *Node) transfer(voters []raft.Server) error {
 	defer n.transferring.Store(false)
 	term, begun := n.Term(), n.cfg.Now()
 	// This waits for the writes in progress, and sends heartbeats at once.
-	if err := await(n.ctx, n.raft.VerifyLeader()); err != nil {
+	if err := await(n.ctx, n.verifyLeader()); err != nil {
 		return err
 	}
 	timeout, tick := time.After(n.scaled(electionTimeout)), time.Tick(commitTimeout)

@@ -60,6 +60,7 @@ const (
 	typeWaitingUndo    Type = 33
 
 	typeKeysRevoked Type = 34
+	typeSetHome     Type = 35
 )
 
 // kind describes one type of Raft log entry.
@@ -112,6 +113,7 @@ func kinds() map[Type]kind {
 		typeWaitingRecords: {"waiting-records", quotaLevel, readAs(readWaitingRecords)},
 		typeWaitingUndo:    {"waiting-undo", quotaLevel, readAs(readWaitingUndo)},
 		typeKeysRevoked:    {"keys-revoked", quotaLevel, readAs(readKeysRevoked)},
+		typeSetHome:        {"set-home", homeLevel, readAs(readSetHome)},
 	}
 }
 

@@ -80,6 +80,9 @@ func golden(t *testing.T) map[string]Command {
 			policy.RecordChange{Name: "a"}, policy.RecordChange{Name: "b", Anchor: new("2026-01-31"), Until: 2e18}),
 		"waiting-undo-1": goldenWaitingUndo(t),
 		"keys-revoked-1": KeysRevoked{[]policy.KeyStart{1, 1 << 63}},
+		"set-home-1":     SetHome{nodeID(1), true},
+
+		"set-balance-1-even": SetBalance{BalanceEven},
 	}
 }
 

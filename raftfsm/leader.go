@@ -13,20 +13,19 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/policy"
 )
 
 // maintenanceLoop runs until the node closes. It saves the cluster id and the noted feature level
 // on every node, and calls maintain periodically while this node is the leader.
 func (n *Node) maintenanceLoop() {
-	tick := time.NewTicker(maintenanceInterval)
-	defer tick.Stop()
 	defer n.saveLevelNote(0)
 	for {
 		select {
 		case <-n.ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(background.UntilTick(maintenanceInterval)):
 		case <-n.raft.LeaderCh():
 			n.leading.Store(false)
 		}

@@ -175,6 +175,7 @@ func (n *Node) openTransport() error {
 		Timeout:               n.scaled(rpcTimeout),
 	})
 	n.trans = newPausingTransport(n.ctx, trans, n.cfg.Now)
+	n.trans.idleBeat = n.scaled(IdleBeat)
 	n.closers = append([]io.Closer{trans}, n.closers...)
 	return nil
 }
@@ -336,6 +337,12 @@ func (n *Node) watchStore() {
 			n.reportFatal(err)
 		}
 	})
+}
+
+// verifyLeader asks the followers at once whether this node still leads.
+func (n *Node) verifyLeader() raft.Future {
+	n.trans.announce()
+	return n.raft.VerifyLeader()
 }
 
 // snapshot writes a Raft snapshot now.

@@ -27,20 +27,23 @@ type transport interface {
 // returning follower would wait that long for new entries. Heartbeats continue at least twice per
 // heartbeat timeout, so they detect the return quickly.
 //
-// It also lets an idle cluster rest (see awaitNews), and holds several of the workarounds that DESIGN.md lists.
+// It also lets an idle cluster rest (see awaitNews and awaitBeat), and holds several of the workarounds that DESIGN.md lists.
 type pausingTransport struct {
 	transport
 	raft atomic.Pointer[raft.Raft] // nil until Raft has started
 	ctx  context.Context           // canceled when the node closes
 	now  func() time.Time
+	// idleBeat is the interval of an idle leader's heartbeats. With 0, they keep Raft's own.
+	idleBeat time.Duration
 
 	received chan raft.RPC // see receive
 	beside   writeLock     // shared by the heartbeats beside Raft's main loop; a new candidate waits for them
 
 	newest atomic.Uint64     // index of the last entry that this node has begun to write
-	news   background.Signal // follows each change of newest, and each repeatCommit
+	news   background.Signal // see announce
 
 	mu     sync.Mutex
+	newsAt time.Time                       // of the last announce
 	told   map[raft.ServerID]commit        // what each follower has confirmed since its last repeatCommit
 	silent map[raft.ServerID]chan struct{} // per unresponsive follower; closed when it answers
 	beats  map[raft.ServerID]heartbeat     // per responsive follower
@@ -51,6 +54,7 @@ type commit struct{ term, index uint64 }
 
 // heartbeat is a follower's latest answer to a heartbeat.
 type heartbeat struct {
+	sent time.Time
 	at   time.Time
 	last uint64 // index of the last entry in the follower's Raft log
 }
@@ -69,12 +73,14 @@ const leaderCheckInterval = 250 * time.Millisecond
 
 var errNotFollower = errors.New("the target is no longer a follower of this node")
 
-// AppendEntries implements raft.Transport. It sends heartbeats at once. Other calls wait while the
+// AppendEntries implements raft.Transport. It sends heartbeats at once, unless the cluster is idle. Other calls wait while the
 // follower does not answer heartbeats, or while they would tell it nothing new.
 func (t *pausingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && len(args.Entries) == 0 && args.LeaderCommitIndex == 0 {
+		t.awaitBeat(id)
+		sent := t.now()
 		err := t.transport.AppendEntries(id, target, args, resp)
-		t.recordHeartbeat(id, err == nil, resp.LastLog)
+		t.recordHeartbeat(id, err == nil, heartbeat{sent, t.now(), resp.LastLog})
 		if err != nil || resp.Term > args.Term {
 			t.repeatCommit(id)
 		}
@@ -160,15 +166,46 @@ func (t *pausingTransport) awaitNews(id raft.ServerID, c commit) {
 // One in a higher term must depose this leader, and Raft ignores the term in the answer to a heartbeat.
 func (t *pausingTransport) repeatCommit(id raft.ServerID) {
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	delete(t.told, id)
+	t.mu.Unlock()
+	t.announce()
+}
+
+// idleAfter is how long after the last announce heartbeats begin to wait.
+const idleAfter = time.Second
+
+// announce ends the waits of awaitNews and awaitBeat.
+func (t *pausingTransport) announce() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.newsAt = t.now()
 	t.news.Notify()
+}
+
+// awaitBeat holds a heartbeat back until the clock shows a multiple of idleBeat, when the nodes wake to renew their
+// leases anyway. It never lets two heartbeats be much further apart, as they would be over a slow link.
+func (t *pausingTransport) awaitBeat(id raft.ServerID) {
+	if t.idleBeat == 0 {
+		return
+	}
+	news, now, wait := t.news.Next(), t.now(), background.UntilTick(t.idleBeat)
+	t.mu.Lock()
+	idle, gap := now.Sub(t.newsAt) > idleAfter, now.Add(wait).Sub(t.beats[id].sent)
+	t.mu.Unlock()
+	if !idle || gap > t.idleBeat+commitTimeout {
+		return
+	}
+	select {
+	case <-time.After(wait):
+	case <-news:
+	case <-t.ctx.Done():
+	}
 }
 
 // appending ends the waits of awaitNews. It precedes the write, so that their calls end while the disk works.
 func (t *pausingTransport) appending(last uint64) {
 	t.newest.Store(last)
-	t.news.Notify()
+	t.announce()
 }
 
 // InstallSnapshot implements raft.Transport. It waits until the follower answers heartbeats, and
@@ -182,12 +219,12 @@ func (t *pausingTransport) InstallSnapshot(id raft.ServerID, target raft.ServerA
 
 // recordHeartbeat pauses sends to a follower after a failed heartbeat, and resumes them after a
 // successful one.
-func (t *pausingTransport) recordHeartbeat(id raft.ServerID, answered bool, last uint64) {
+func (t *pausingTransport) recordHeartbeat(id raft.ServerID, answered bool, beat heartbeat) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.beats, id)
 	if answered {
-		t.beats[id] = heartbeat{t.now(), last}
+		t.beats[id] = beat
 	}
 	resumed := t.silent[id]
 	switch {

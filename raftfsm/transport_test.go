@@ -2,11 +2,14 @@ package raftfsm
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/rlserver/rlserver/internal/base/background"
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
@@ -106,6 +109,29 @@ func TestNoPipelining(t *testing.T) {
 		n := newNetwork(t).start(t.TempDir(), "n1")
 		if _, err := n.trans.AppendEntriesPipeline("other", ""); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
 			t.Errorf("a request for a pipeline: %v", err)
+		}
+	})
+}
+
+func TestOnlyIdleHeartbeatsWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPausingTransport(t.Context(), &fakeTransport{}, time.Now)
+		p.idleBeat = IdleBeat
+		// beat sends a heartbeat after a pause, and returns how long that has waited.
+		beat := func(pause time.Duration) time.Duration {
+			<-time.After(pause)
+			begun := time.Now()
+			must(t, p.AppendEntries("other", "", &raft.AppendEntriesRequest{Term: 1}, &raft.AppendEntriesResponse{}))
+			return time.Since(begun)
+		}
+		const usual, slowLink = 50 * time.Millisecond, IdleBeat + 20*time.Millisecond
+		first := beat(background.UntilTick(IdleBeat))
+		idle, late := beat(usual), beat(slowLink)
+		time.AfterFunc(usual+time.Millisecond, p.announce)
+		interrupted, busy := beat(usual), beat(usual)
+		got := []time.Duration{first, idle, late, interrupted, busy}
+		if want := []time.Duration{0, IdleBeat - usual, 0, time.Millisecond, 0}; !slices.Equal(got, want) {
+			t.Errorf("the heartbeats wait %v, want %v", got, want)
 		}
 	})
 }
