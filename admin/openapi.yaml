@@ -927,6 +927,7 @@ components:
             additionalProperties: false
             properties: {from: {type: string}, to: {type: string}, slots: {type: integer}}
         slots_to_move: {type: integer, description: The slots of moves and of this node's RL.SLOT.MOVE commands.}
+        home: {type: string, description: The member that gets all slots. It is missing if they are spread.}
         rebalance: {type: string, description: As in RL.CLUSTER.STATUS., example: "on"}
         rates:
           type: object

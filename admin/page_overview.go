@@ -80,10 +80,14 @@ func clusterTiles(status *adminapi.Status) []tile {
 	case slices.ContainsFunc(status.Findings, func(f adminapi.Finding) bool { return f.Topic == fallbacks.Topic }):
 		fallbacks.Value, fallbacks.About = "some", "not all slots are served"
 	}
-	return []tile{{
+	up := tile{
 		Topic: adminapi.TopicMembers, Value: fmt.Sprintf("%d of %d up", alive, members),
 		About: display.Plural(len(status.Nodes)-members, "gateway"),
-	}, fallbacks, leader}
+	}
+	if status.Home != "" {
+		up.About = "home " + status.Home + ", " + up.About
+	}
+	return []tile{up, fallbacks, leader}
 }
 
 func resourceTiles(nodes []adminapi.Node) []tile {

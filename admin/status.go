@@ -24,6 +24,7 @@ func newStatus(snapshot *Snapshot, report *activity.Report, limits visibleLimits
 	c := &snapshot.Cluster
 	status := adminapi.Status{
 		Node: display.Readable(snapshot.Node), Mode: c.Mode, Cluster: c.ID, Leader: display.Readable(c.Leader),
+		Home:  display.Readable(c.Home),
 		Nodes: listNodes(c, report), Moves: []adminapi.Move{}, SlotsToMove: c.ToMove, Rebalance: c.Rebalance,
 		Rates: adminapi.Rates{Allowed: report.Allowed, Denied: report.Denied, Fallbacks: report.Fallbacks},
 	}

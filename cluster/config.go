@@ -34,8 +34,10 @@ type Config struct {
 	// slots nor a vote. 0 means never.
 	AutoRemove time.Duration
 	// AutoDrain returns what this node uses, and whether it agrees to automatic drains. If it is nil on any member,
-	// the leader drains no member for being slow.
+	// the leader drains no member for being slow, and no member becomes the home.
 	AutoDrain func() activity.Resources
+	// HomeAfter is how long the callers must gather at a member before it becomes the home. 0 means fitness.HomeAfter.
+	HomeAfter time.Duration
 	// Syncs, if not nil, returns how long this node has lately waited for its disk. It must not block.
 	Syncs func() activity.Syncs
 	// LogTimer, if not nil, times the calls to the Raft log.

@@ -35,6 +35,7 @@ type forwarder struct {
 	now        func() time.Time // must be monotonic, because its readings are stored as integers
 	multiplier int
 	timeout    time.Duration // see Config.ForwardTimeout
+	forwarded  atomic.Uint64 // the requests of all calls of Ask
 	// gateway is true in a gateway, whose peers have only the connection for forwarded
 	// requests.
 	gateway bool

@@ -105,7 +105,10 @@ func (l *leaseLoop) withLatestView(s leaseState) *leaseState {
 func (n *Node) leaseConfig() lease.Config {
 	c := lease.DefaultConfig(lease.NodeID(n.raft.ID()))
 	m := int64(n.cfg.Multiplier)
-	c.Lease, c.Tick, c.Poll, c.Guard = c.Lease*m, c.Tick*m, c.Poll*m, c.Guard*m
+	c.Lease, c.Poll, c.Guard = c.Lease*m, c.Poll*m, c.Guard*m
+	// The requests serve as pings. All nodes send them at the same time, so that each wakes once.
+	c.Tick = int64(pingEvery) * m
+	c.Phase = c.Tick - (n.cfg.Boottime()+int64(background.UntilTick(time.Duration(c.Tick))))%c.Tick
 	return c
 }
 
@@ -326,6 +329,9 @@ func (l *leaseLoop) perform(out lease.Output, cause leaseMessage) {
 		}
 		l.send(e)
 	}
+	if slices.ContainsFunc(out.Send, renews) {
+		l.n.pings.noteRenewal()
+	}
 	if cause.reply != nil {
 		cause.reply.Refuse("this node cannot answer lease requests yet")
 	}
@@ -334,24 +340,22 @@ func (l *leaseLoop) perform(out lease.Output, cause leaseMessage) {
 // asVoterOnly returns out without what keeps this node's own lease. The voters then take its slots over, as after a crash.
 func asVoterOnly(out lease.Output) lease.Output {
 	out.Register = nil
-	out.Send = slices.DeleteFunc(out.Send, func(e lease.Envelope) bool {
-		_, renews := e.Message.(lease.Request)
-		return renews
-	})
+	out.Send = slices.DeleteFunc(out.Send, renews)
 	return out
 }
 
-// send sends a lease request. The reply arrives in the inbox.
+func renews(e lease.Envelope) bool {
+	_, is := e.Message.(lease.Request)
+	return is
+}
+
+// send sends a lease request. The reply arrives in the inbox. After a failure, the lease protocol sends another one.
 func (l *leaseLoop) send(e lease.Envelope) {
 	p, err := l.n.peer(string(e.To))
 	if err != nil {
 		return
 	}
-	_ = p.lease.Start(callLease, lease.Encode(nil, e.Message), time.Duration(l.cfg.Lease), func(reply []byte, err error) {
-		if err != nil {
-			// Ignore the failed request, because the lease protocol sends another one.
-			return
-		}
+	l.n.pings.call(p, callLease, lease.Encode(nil, e.Message), func(reply []byte) {
 		if m, err := lease.Decode(reply); err == nil {
 			l.enqueue(leaseMessage{from: e.To, message: m})
 		}

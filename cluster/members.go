@@ -51,7 +51,7 @@ func (n *Node) Standing() activity.Standing { return n.standingIn(n.raft.View())
 
 func (n *Node) standingIn(view *raftfsm.View) activity.Standing {
 	s := activity.Standing{
-		Cluster: view.Cluster, Leader: n.nameOf(n.raft.Leader()), Applied: view.Index,
+		Cluster: view.Cluster, Leader: n.nameOf(n.raft.Leader()), Home: n.Home(), Applied: view.Index,
 		ToMove: int(n.manual.left.Load()),
 	}
 	for _, t := range planRebalance(view, nil) {
@@ -64,6 +64,9 @@ func (n *Node) standingIn(view *raftfsm.View) activity.Standing {
 		s.Rebalance = activity.RebalanceRests
 	case raftfsm.BalanceOn:
 		s.Rebalance = activity.RebalanceOn
+		if view.Even {
+			s.Rebalance = activity.RebalanceEven
+		}
 	}
 	return s
 }
@@ -125,6 +128,8 @@ func (n *Node) Status() []Field {
 		{"feature_level_used", number(view.UsedLevel())},
 		{"slots_awaiting_counts", strconv.Itoa(slotsWithGaps(view))},
 		{"failure_zone", view.Zone(n.raft.ID())},
+		{"home", s.Home},
+		{"forwarded_requests", number(n.forwarded.Load())},
 	}
 }
 

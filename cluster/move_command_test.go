@@ -8,6 +8,7 @@ import (
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/raftfsm"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // startMoving starts three nodes that hand over slots, and waits until they serve all slots.
@@ -49,7 +50,7 @@ func TestMoveIsDisturbed(t *testing.T) {
 		{"the target drains", func(n1, _, n3 *member) error { return drain(n1, n3) }, "n3 accepts no slots"},
 		{"the target is full", func(_, _, n3 *member) error { n3.full.Store(true); return nil }, "out of memory"},
 		{"rebalancing is turned on", func(n1, _, _ *member) error {
-			return change(func(_ string, done func(error)) { n1.Rebalance(true, done) }, "")
+			return change(func(_ string, done func(error)) { n1.Rebalance(activity.RebalanceOn, done) }, "")
 		}, "another command turned rebalancing on"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -14,9 +14,10 @@ import (
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/raftfsm"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
-// Rebalancing gives an equal number of slots to each member that accepts slots.
+// Rebalancing gives all slots to the home, or else an equal number to each member that accepts slots.
 
 const (
 	moveBatch = 1024    // maximum slots per handover, but see mostSlots; other slots are served meanwhile
@@ -153,14 +154,18 @@ type Transfer struct {
 	Slots    int
 }
 
-// planRebalance returns the smallest transfers that spread all slots evenly over the members that
-// accept slots. If rebalancing is not on, it only empties the members that accept none. If no member
+// planRebalance returns the smallest transfers that bring all slots to the home, or else spread them evenly over the
+// members that accept slots. If rebalancing is not on, it only empties the members that accept none. If no member
 // accepts slots, it only empties those that are stopping. Every node calculates the same plan. The
 // members in without and their slots are ignored.
 func planRebalance(view *raftfsm.View, without map[string]bool) (all []Transfer) {
 	ids, drained := receivers(view, without)
 	if len(ids) == 0 {
 		return nil
+	}
+	targets := ids
+	if slices.Contains(ids, view.Home) {
+		targets = []string{view.Home}
 	}
 	type node struct {
 		id      string
@@ -178,9 +183,9 @@ func planRebalance(view *raftfsm.View, without map[string]bool) (all []Transfer)
 	slices.SortFunc(nodes, func(a, b node) int {
 		return cmp.Or(b.surplus-a.surplus, strings.Compare(a.id, b.id))
 	})
-	each, odd := owned/len(ids), owned%len(ids)
+	each, odd := owned/len(targets), owned%len(targets)
 	for i := range nodes {
-		if slices.Contains(ids, nodes[i].id) {
+		if slices.Contains(targets, nodes[i].id) {
 			nodes[i].surplus -= each
 			if odd > 0 {
 				nodes[i].surplus--
@@ -492,11 +497,12 @@ func (v *manualMover) executeMove(ctx context.Context, m moveRequest) (index uin
 	return n.raft.View().Index, err
 }
 
-// Rebalance turns the automatic balancing of slots on, or pauses it. It calls done once.
-func (n *Node) Rebalance(on bool, done func(error)) {
-	to := raftfsm.BalancePaused
-	if on {
-		to = raftfsm.BalanceOn
-	}
+// Rebalance sets the rebalancing mode to on, even or paused. It calls done once.
+func (n *Node) Rebalance(mode activity.Rebalance, done func(error)) {
+	to := map[activity.Rebalance]raftfsm.Balance{
+		activity.RebalanceOn:     raftfsm.BalanceOn,
+		activity.RebalanceEven:   raftfsm.BalanceEven,
+		activity.RebalancePaused: raftfsm.BalancePaused,
+	}[mode]
 	n.change(done, func(ctx context.Context) error { return n.propose(ctx, raftfsm.SetBalance{To: to}) })
 }

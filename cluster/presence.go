@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/cluster/fitness"
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/base/system"
@@ -27,7 +28,7 @@ func (r *presence) answered() { r.waitsSince.Store(0) }
 
 // pinged takes the result of a ping.
 func (r *presence) pinged(err error) {
-	if err == nil {
+	if err == nil || bus.CallRefused(err) {
 		r.answered()
 		r.portClosed.Store(false)
 	} else if errors.Is(err, system.ErrConnRefused) {

@@ -54,10 +54,14 @@ func (n *Node) handleStream(from *bus.Conn, kind byte, payload []byte, reply bus
 func (n *Node) applyChanges(from string, part []byte, reply bus.Reply) {
 	lag, size := binary.Uvarint(part)
 	view := n.raft.View()
-	owner, _ := view.Member(from)
-	missing, news, err := n.cfg.Counts.Follow(part[max(size, 0):], owner.Epoch, func(slot uint16, version uint64) bool {
-		s := n.raft.View().Slot(slot)
-		return s.Owner == from && s.Version == version && !n.awaited(slot)
+	sender, _ := view.Member(from)
+	number := view.NodeNumber(from)
+	missing, news, err := n.cfg.Counts.Follow(part[max(size, 0):], sender.Epoch, func(slot uint16, version uint64) bool {
+		if latest := n.raft.View(); latest != view {
+			view, number = latest, latest.NodeNumber(from)
+		}
+		owner, current := view.OwnerNumber(slot)
+		return number != 0 && owner == number && current == version && !n.awaited(slot)
 	})
 	if err != nil {
 		reply.Refuse(err.Error())

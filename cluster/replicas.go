@@ -453,6 +453,7 @@ type replicaPlan struct {
 // slots, or over all that are up if none does. An existing replica keeps up to an eighth more than
 // its portion, because a new replica must be sent all buckets of the slot. Replicas get consecutive
 // slots, so that a takeover leaves few ranges. Members in the node's own zone are the last resort.
+// The home gives all its replicas to its heir.
 func planReplicas(view *raftfsm.View, self string) *replicaPlan {
 	p := &replicaPlan{view: view}
 	p.self, _ = view.Member(self)
@@ -468,6 +469,10 @@ func planReplicas(view *raftfsm.View, self string) *replicaPlan {
 	}
 	portion := view.Owned(self)/len(p.peers) + 1
 	has := make([]int, len(p.peers))
+	heir := -1
+	if view.Home == self {
+		heir = slices.Index(p.peers, view.Heir())
+	}
 	give := func(slot uint16, peer int) {
 		p.replicaOf[slot] = uint16(peer) + 1
 		has[peer]++
@@ -483,13 +488,18 @@ func planReplicas(view *raftfsm.View, self string) *replicaPlan {
 		if owner, _ := view.OwnerNumber(slot); owner != number || number == 0 {
 			continue
 		}
-		if peer, ok := peers[view.ReplicaNumber(slot)]; ok && has[peer] < portion+portion/8 {
+		if peer, ok := peers[view.ReplicaNumber(slot)]; ok && heir < 0 && has[peer] < portion+portion/8 {
 			give(slot, peer)
 		} else {
 			free = append(free, slot)
 		}
 	}
-	for i, piece := range raftfsm.Cut(free, has) {
+	pieces := raftfsm.Cut(free, has)
+	if heir >= 0 {
+		clear(pieces)
+		pieces[heir] = free
+	}
+	for i, piece := range pieces {
 		for _, slot := range piece {
 			// A node must return its copy before it gets a new one. Until then, the present replica stays.
 			if !view.Gaps(slot).Awaits(p.peers[i]) {
@@ -518,7 +528,7 @@ func (p *replicaPlan) version(slot uint16) uint64 {
 
 // preferOtherZones returns the peers outside the zone of self, or all if there are none.
 func preferOtherZones(view *raftfsm.View, self string, peers []string) []string {
-	others := slices.DeleteFunc(slices.Clone(peers), func(id string) bool { return sameZone(view, self, id) })
+	others := slices.DeleteFunc(slices.Clone(peers), func(id string) bool { return view.SameZone(self, id) })
 	if len(others) == 0 {
 		return peers
 	}

@@ -78,11 +78,6 @@ func slotsWithGaps(view *raftfsm.View) (count int) {
 	return count
 }
 
-// sameZone reports whether two members may fail together. One without a zone fails alone.
-func sameZone(view *raftfsm.View, a, b string) bool {
-	return view.Zone(a) != "" && view.Zone(a) == view.Zone(b)
-}
-
 // zoneRisks returns what the loss of each zone would take, sorted by name.
 func zoneRisks(view *raftfsm.View) (all []activity.Zone) {
 	slots, voters := map[string]int{}, map[string]int{}
@@ -96,7 +91,7 @@ func zoneRisks(view *raftfsm.View) (all []activity.Zone) {
 		}
 		both := 0
 		for replica, count := range view.Followers(m.ID) {
-			if sameZone(view, m.ID, replica) {
+			if view.SameZone(m.ID, replica) {
 				both += count
 			}
 		}

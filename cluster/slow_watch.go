@@ -8,7 +8,6 @@ import (
 	"github.com/rlserver/rlserver/cluster/bus"
 	"github.com/rlserver/rlserver/cluster/discovery"
 	"github.com/rlserver/rlserver/cluster/fitness"
-	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/raftfsm"
 )
 
@@ -17,8 +16,9 @@ import (
 const callPing byte = 2
 
 const (
-	pingEvery     = 190 * time.Millisecond // no divisor of a second, so that pings cannot keep missing a regular stall
+	pingEvery     = raftfsm.IdleBeat
 	pingsPerRound = 5
+	renewalGrace  = 5 * time.Millisecond // less than the delay from which fitness.CPUMeter counts a timer as late
 )
 
 // condition is what a member tells the others in each round.
@@ -36,11 +36,16 @@ type slowWatch struct {
 	measured atomic.Pointer[fitness.Report] // in the last round; never nil
 	own      atomic.Pointer[[]byte]         // this node's encoded condition; empty in the first round
 
-	cpu fitness.CPUMeter // only run uses it
+	// renewed has a value after the lease loop has sent its requests. They stand in for the pings to their voters.
+	renewed chan struct{}
+
+	// Only run uses these.
+	cpu     fitness.CPUMeter
+	traffic fitness.TrafficMeter
 }
 
 func newSlowWatch(n *Node) *slowWatch {
-	w := &slowWatch{n: n}
+	w := &slowWatch{n: n, renewed: make(chan struct{}, 1)}
 	w.measured.Store(&fitness.Report{})
 	w.own.Store(new([]byte))
 	return w
@@ -48,52 +53,95 @@ func newSlowWatch(n *Node) *slowWatch {
 
 func (w *slowWatch) run() {
 	n := w.n
-	for tick, due := 1, n.now(); n.ctx.Err() == nil; tick++ {
-		delay := n.now().Sub(due)
-		w.cpu.Woke(delay)
-		if delay.Abs() > n.scaled(time.Second) {
-			due = n.now() // the ticks of a long pause are not made up for
+	every, renewed, ticks := n.scaled(pingEvery), false, 0
+	for due := n.now(); n.ctx.Err() == nil; {
+		// A stall counts as the ticks that it has delayed, up to those of a round.
+		for delay := min(n.now().Sub(due), (pingsPerRound-1)*every); delay > -every/2; delay -= every {
+			w.cpu.Woke(delay)
+			ticks++
 		}
 		contact := w.observeContacts()
-		endsRound := tick%pingsPerRound == 0
+		endsRound := ticks >= pingsPerRound
 		if endsRound {
+			ticks = 0
 			w.endRound(contact)
 		}
+		var payload []byte
 		if endsRound || n.raft.Leader() == "" { // without a leader, only conditions tell of changes
 			n.fitness.step()
-			w.ping(*w.own.Load())
-		} else {
-			w.ping(nil)
+			payload = *w.own.Load()
+		} else if n.raft.View().Home == n.ID() { // a flood can fill its memory within a round
+			w.measureMemory()
+			n.fitness.step()
 		}
-		due = due.Add(n.scaled(pingEvery))
-		background.Sleep(n.ctx, due.Sub(n.now()))
+		w.ping(payload, renewed)
+		due = n.now().Add(every)
+		renewed = w.awaitTick()
 	}
 }
 
-// ping calls all other members, and notes those whose reply would be too late for a forwarded request.
-func (w *slowWatch) ping(payload []byte) {
-	n := w.n
-	for _, m := range n.raft.View().Members() {
-		p, sent := n.knownPeer(m.ID), n.now()
-		if p == nil {
-			continue
+// awaitTick waits for the next requests of the lease loop, so that the process wakes once for both. It returns false if
+// those have not come in time.
+func (w *slowWatch) awaitTick() (renewed bool) {
+	select {
+	case <-w.renewed:
+		return true
+	case <-time.After(w.n.scaled(pingEvery) + renewalGrace):
+	case <-w.n.ctx.Done():
+	}
+	return false
+}
+
+// noteRenewal tells the watch that the lease loop has asked all voters.
+func (w *slowWatch) noteRenewal() {
+	select {
+	case w.renewed <- struct{}{}:
+	default:
+	}
+}
+
+// ping calls all other members. It needs no empty ping for a voter that has just been asked to renew the lease.
+func (w *slowWatch) ping(payload []byte, renewed bool) {
+	view := w.n.raft.View()
+	for _, m := range view.Members() {
+		asked := renewed && view.Votes(m.ID) && payload == nil
+		if p := w.n.knownPeer(m.ID); p != nil && !asked {
+			w.call(p, callPing, payload, func(reply []byte) { w.hear(p, reply) })
 		}
-		p.presence.asked(sent)
-		err := p.lease.Start(callPing, payload, n.scaled(statusTimeout), func(reply []byte, err error) {
-			p.presence.pinged(err)
-			switch took := n.now().Sub(sent); {
-			case took <= n.usualTimeout():
-			case took > n.scaled(pingsPerRound*pingEvery):
-				p.presence.late.noteLong()
-			default:
-				p.presence.late.note()
-			}
-			w.hear(p, reply)
-		})
-		if err != nil {
-			p.presence.pinged(err)
+	}
+}
+
+// call makes a call on the lease lane, and passes a reply to answered. It notes a peer whose reply would be too late for
+// a forwarded request.
+func (w *slowWatch) call(p *peer, kind byte, payload []byte, answered func(reply []byte)) {
+	n := w.n
+	sent := n.now()
+	p.presence.asked(sent)
+	err := p.lease.Start(kind, payload, n.scaled(statusTimeout), func(reply []byte, err error) {
+		p.presence.pinged(err)
+		switch took := n.now().Sub(sent); {
+		case took <= n.usualTimeout():
+		case took > n.scaled(pingsPerRound*pingEvery):
+			p.presence.late.noteLong()
+		default:
 			p.presence.late.note()
 		}
+		if err == nil {
+			answered(reply)
+		}
+	})
+	if err != nil {
+		p.presence.pinged(err)
+		p.presence.late.note()
+	}
+}
+
+// measureMemory updates the memory in the last round's report.
+func (w *slowWatch) measureMemory() {
+	if use := w.n.cfg.AutoDrain; use != nil {
+		own := *w.measured.Load()
+		own.Memory = use().Memory
+		w.measured.Store(&own)
 	}
 }
 
@@ -131,6 +179,9 @@ func (w *slowWatch) endRound(contact discovery.Contact) {
 		use := n.cfg.AutoDrain()
 		own.AutoDrain, own.Memory, own.MaxMemory = use.AutoDrain, use.Memory, use.MaxMemory
 		own.CPU = w.cpu.EndRound(n.now(), use.CPU, use.Cores)
+		own.Traffic = w.traffic.EndRound(n.now(), fitness.Traffic{
+			Asked: float64(use.Decisions), Forwarded: float64(n.forwarded.Load()), FromGateways: float64(n.handler.fromGateways.Load()),
+		})
 	}
 	w.measured.Store(&own)
 	if text, err := json.Marshal(condition{Report: *w.report(n.raft.View()), Contact: contact}); err == nil {
@@ -172,9 +223,10 @@ func (w *slowWatch) observeContacts() (own discovery.Contact) {
 		return own
 	}
 	var members []discovery.Member
-	judgment := n.verdicts.load()
+	judgment, view := n.verdicts.load(), n.raft.View()
+	ranks := map[string]int{view.Home: 1, view.Heir(): 2}
 	for _, m := range n.Members() {
-		seen := discovery.Member{ID: m.ID, Votes: m.Votes, Heard: m.ID == n.ID(), Gone: m.Epoch == 0 || m.Leaves}
+		seen := discovery.Member{ID: m.ID, Votes: m.Votes, Heard: m.ID == n.ID(), Gone: m.Epoch == 0 || m.Leaves, Rank: ranks[m.ID]}
 		if p := n.knownPeer(m.ID); p != nil {
 			seen.Heard = n.answersWithin(p, unheardAfter)
 			seen.Gone = seen.Gone || p.presence.portClosed.Load()

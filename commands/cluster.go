@@ -1,5 +1,7 @@
 package commands
 
+import "github.com/rlserver/rlserver/report/activity"
+
 // Cluster is the backend of RL.NODE.*, RL.SLOT.* and RL.CLUSTER.STATUS. It must be safe for
 // concurrent use.
 //
@@ -15,8 +17,10 @@ type Cluster interface {
 	Slots() []SlotRange
 	// Move hands the slots first to last over to a node.
 	Move(first, last uint16, to string, done func(error))
-	// Rebalance turns the automatic, even distribution of slots on or off.
-	Rebalance(on bool, done func(error))
+	// Rebalance sets the rebalancing mode to on, even or paused.
+	Rebalance(mode activity.Rebalance, done func(error))
+	// Rank returns the reply to RL.NODE.RANK.
+	Rank() int
 	// Status returns the fields of RL.CLUSTER.STATUS in display order.
 	Status() []Field
 }

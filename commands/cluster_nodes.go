@@ -3,6 +3,7 @@ package commands
 import (
 	"github.com/rlserver/rlserver/decide/owner"
 	"github.com/rlserver/rlserver/ops/acl"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // This file implements the RL.NODE.* and RL.SLOT.* commands, and RL.CLUSTER.STATUS.
@@ -98,6 +99,21 @@ func clusterStatusCommand() Command {
 	}
 }
 
+func nodeRankCommand() Command {
+	return Command{
+		Name: "rl.node.rank", Group: GroupNodes, Since: "0.9.0",
+		Summary:    "Tells a client that knows several nodes whether to prefer this one.",
+		Complexity: "O(1)",
+		Flags:      flagReadOnly | flagLoading, Keys: noKeys(), Category: acl.CategoryConnection,
+		Reply: "1 for the home or the node that should become it, 2 for the node to ask next, and otherwise 0",
+		Help:  []string{"If all nodes reply 0, spread the requests over them."},
+		Run: func(c *Call) error {
+			c.W.Int(int64(c.d.cfg.Cluster.Rank()))
+			return nil
+		},
+	}
+}
+
 func slotListCommand() Command {
 	return Command{
 		Name: "rl.slot.list", Aliases: []string{"rl.slotlist"}, Group: GroupNodes, Since: "0.1.0",
@@ -137,7 +153,7 @@ func slotMoveCommand() Command {
 		Reply: "OK",
 		Help: []string{
 			"OK means that the move is complete.",
-			"The move may not last, because the cluster spreads the slots evenly whenever a node joins, stops, " +
+			"The move may not last, because the cluster rebalances the slots whenever a node joins, stops, " +
 				"fails or is emptied with RL.NODE.DRAIN. To prevent that, send `RL.SLOT.REBALANCE OFF`.",
 		},
 		Run: runSlotMove,
@@ -147,20 +163,26 @@ func slotMoveCommand() Command {
 func slotRebalanceCommand() Command {
 	return Command{
 		Name: "rl.slot.rebalance", Aliases: []string{"rl.slotrebalance"}, Group: GroupNodes, Since: "0.1.0",
-		Summary:    "Turns the automatic, even distribution of slots on or off.",
+		Summary:    "Sets whether and how slots move by themselves.",
 		Complexity: "O(1), plus a Raft commit",
 		Flags:      flagWrite, Keys: noKeys(), Category: acl.CategoryAdmin,
-		Args:  []Arg{{Name: "what", Type: typeOneOf, Choices: []string{"ON", "OFF"}}},
+		Args:  []Arg{{Name: "what", Type: typeOneOf, Choices: []string{"ON", "EVEN", "OFF"}}},
 		Reply: "OK",
-		Help: []string{"Even with OFF, other nodes take over the slots of a node that stops, dies or is emptied " +
-			"with RL.NODE.DRAIN. RL.CLUSTER.STATUS shows the setting."},
+		Help: []string{
+			"With ON, the default, one node gets all slots if nearly all callers ask it and it has room. " +
+				"Otherwise, and always with EVEN, every node gets an equal part.",
+			"With OFF, other nodes only take over the slots of a node that stops, dies or is emptied " +
+				"with RL.NODE.DRAIN. RL.CLUSTER.STATUS shows the setting.",
+		},
 		Run: func(c *Call) error {
 			r := c.reader()
-			on := r.option("ON", "OFF") == "ON"
+			mode := map[string]activity.Rebalance{
+				"ON": activity.RebalanceOn, "EVEN": activity.RebalanceEven, "OFF": activity.RebalancePaused,
+			}[r.option("ON", "EVEN", "OFF")]
 			if err := r.end(); err != nil {
 				return err
 			}
-			c.awaitOK("RL.CLUSTER.STATUS", func(done func(error)) { c.d.cfg.Cluster.Rebalance(on, done) })
+			c.awaitOK("RL.CLUSTER.STATUS", func(done func(error)) { c.d.cfg.Cluster.Rebalance(mode, done) })
 			return nil
 		},
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rlserver/rlserver/commands"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // fakeCluster has two members, and records the requested changes.
@@ -43,7 +44,11 @@ func (f *fakeCluster) Move(first, last uint16, to string, done func(error)) {
 	f.change(done, "%d-%d to %s", first, last, to)
 }
 
-func (f *fakeCluster) Rebalance(on bool, done func(error)) { f.change(done, "rebalance %t", on) }
+func (f *fakeCluster) Rebalance(mode activity.Rebalance, done func(error)) {
+	f.change(done, "rebalance %s", mode)
+}
+
+func (f *fakeCluster) Rank() int { return 2 }
 
 func (*fakeCluster) Status() []commands.Field {
 	return []commands.Field{{Name: "state", Value: "ok"}, {Name: "members", Value: "2"}}

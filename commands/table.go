@@ -37,6 +37,7 @@ func Table() []Command {
 
 		clusterStatusCommand(),
 		nodeListCommand(),
+		nodeRankCommand(),
 		slotListCommand(),
 		slotMoveCommand(),
 		slotRebalanceCommand(),

@@ -10,6 +10,7 @@ import (
 	"github.com/rlserver/rlserver/decide"
 	"github.com/rlserver/rlserver/limit"
 	"github.com/rlserver/rlserver/policy"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // openGateway sets the node up as a gateway, which owns no slots and forwards requests to the
@@ -17,7 +18,7 @@ import (
 // is unavailable.
 func (n *Node) openGateway() (r role, err error) {
 	cfg := n.cfg
-	if n.buckets, err = newBuckets(min(cfg.MaxMemory, maxFallbackMemory), cfg.SweepIdle, cfg.Bounds().MaxLog, 0); err != nil {
+	if n.buckets, err = newBuckets(cfg, min(cfg.MaxMemory, maxFallbackMemory), 0); err != nil {
 		return r, err
 	}
 	gateway, err := cluster.OpenGateway(cluster.GatewayConfig{
@@ -116,7 +117,12 @@ func (g gatewayAdapter) Move(_, _ uint16, _ string, done func(error)) {
 }
 
 // Rebalance implements commands.Cluster.
-func (g gatewayAdapter) Rebalance(_ bool, done func(error)) { done(g.gateway.ReadOnlyError()) }
+func (g gatewayAdapter) Rebalance(_ activity.Rebalance, done func(error)) {
+	done(g.gateway.ReadOnlyError())
+}
+
+// Rank implements commands.Cluster. No gateway is better than another.
+func (gatewayAdapter) Rank() int { return 0 }
 
 // Status implements commands.Cluster.
 func (g gatewayAdapter) Status() []commands.Field {
@@ -143,6 +149,7 @@ func (g gatewayAdapter) Status() []commands.Field {
 		{Name: "sharers", Value: strconv.Itoa(g.gateway.Sharers())},
 		{Name: "applied", Value: strconv.FormatUint(view.Index, 10)},
 		{Name: "policies", Value: strconv.Itoa(view.Policies.Len())},
+		{Name: "home", Value: s.Home},
 	}
 }
 

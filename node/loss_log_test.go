@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/node/config"
 	"github.com/rlserver/rlserver/policy"
 )
 
 func TestLossIsLoggedOnce(t *testing.T) {
 	const second, begin = int64(time.Second), int64(1000 * time.Hour)
-	store, err := newBuckets(1<<30, time.Minute, 0, 0)
+	store, err := newBuckets(&config.Config{SweepIdle: time.Minute}, 1<<30, 0)
 	noError(t, err)
 	var out bytes.Buffer
 	l := lossLog{log: slog.New(slog.NewTextHandler(&out, nil)), buckets: store, serves: func(slot uint16) bool { return slot < 100 }}

@@ -26,6 +26,8 @@ type Platform struct {
 	// ForwardTimeout is cluster.Config.ForwardTimeout. Tests in real time raise it, because a busy
 	// machine can delay a reply for longer than the default.
 	ForwardTimeout time.Duration
+	// HomeAfter is cluster.Config.HomeAfter. The random test lowers it, so that homes come and go among its faults.
+	HomeAfter time.Duration
 }
 
 // SystemPlatform returns the clocks, files and sockets of the operating system.

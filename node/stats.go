@@ -268,7 +268,7 @@ func (ns *nodeStats) repliesOn(route string) (sum uint64) {
 func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 	s := n.Standing()
 	c := admin.Cluster{
-		Mode: mode, ID: s.Cluster, Leader: s.Leader, Applied: s.Applied,
+		Mode: mode, ID: s.Cluster, Leader: s.Leader, Home: s.Home, Applied: s.Applied,
 		Rebalance: string(s.Rebalance), ToMove: int64(s.ToMove), Difference: n.Difference(), Verdicts: n.Verdicts(),
 	}
 	for _, m := range n.Members() {
@@ -298,7 +298,7 @@ func clusterSnapshot(n *cluster.Node, mode string) admin.Cluster {
 // gatewaySnapshot describes a gateway's cluster for the admin server.
 func gatewaySnapshot(g *cluster.Gateway) admin.Cluster {
 	view := g.View()
-	c := admin.Cluster{Mode: "gateway", ID: view.Cluster, Applied: view.Index, Verdicts: g.Verdicts()}
+	c := admin.Cluster{Mode: "gateway", ID: view.Cluster, Home: g.Home(), Applied: view.Index, Verdicts: g.Verdicts()}
 	for _, m := range g.Members() {
 		if m.Leads {
 			c.Leader = m.Name

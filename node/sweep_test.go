@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/rlserver/rlserver/limit"
+	"github.com/rlserver/rlserver/node/config"
 	"github.com/rlserver/rlserver/state"
 )
 
 // Each sweep reports its time, which /healthz depends on.
 func TestSweepReportsItsTime(t *testing.T) {
-	store, err := newBuckets(1<<30, time.Minute, 0, state.ForDisk)
+	store, err := newBuckets(&config.Config{SweepIdle: time.Minute}, 1<<30, state.ForDisk)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +49,7 @@ func TestSweepSome(t *testing.T) {
 		"all keys have expired": {2 * time.Hour, 1 << 30, state.Slots, 0},
 		"over the memory limit": {time.Minute, 1 << 20, state.Slots, 1 << 20 / 72},
 	} {
-		store, err := newBuckets(1<<30, time.Minute, 0, 0)
+		store, err := newBuckets(&config.Config{SweepIdle: time.Minute}, 1<<30, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -69,7 +70,7 @@ func TestSweepKeepsUpWithAFlood(t *testing.T) {
 	const perSecond, life = 30_000, 2 * time.Second
 	const perSweep = perSecond * int64(sweepInterval) / int64(time.Second)
 	const needed = perSweep * int64(life/sweepInterval)
-	store, err := newBuckets(1<<30, life, 0, 0)
+	store, err := newBuckets(&config.Config{SweepIdle: life}, 1<<30, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,9 @@ func (r *Rule) takesScope() bool { return !r.Exempt && !r.HasPrice }
 // PeakScopes returns the most scopes that this view or a predecessor has had, even between two changes of one Apply.
 func (v *View) PeakScopes() int { return v.census.peakScopes }
 
+// HasStrict reports whether an enforced policy has ONLOSS empty.
+func (v *View) HasStrict() bool { return v.census.strict > 0 }
+
 // census counts what the policies of a set name, and how much room they take.
 type census struct {
 	scopeSizes countTree // how many limits and blocks each scope has
@@ -24,6 +27,7 @@ type census struct {
 	peakScopes int
 	listed     int // sum of Rule.listedCombinations
 	longRanges int // sum of Rule.longRanges
+	strict     int // enforced rules with ONLOSS empty
 }
 
 func (c *census) copy() census {
@@ -37,6 +41,9 @@ func (c *census) copy() census {
 func (c *census) update(r *Rule, sign int) {
 	c.listed += sign * r.listedCombinations()
 	c.longRanges += sign * r.longRanges()
+	if r.Strict() && r.Mode == Enforce {
+		c.strict += sign
+	}
 	c.matches.update(r, sign)
 	for _, tier := range r.TierValues() {
 		c.tiers.add(strings.ToLower(tier), sign)

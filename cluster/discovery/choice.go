@@ -3,7 +3,11 @@
 // This package is not part of the API, and may change in any release.
 package discovery
 
-import "slices"
+import (
+	"cmp"
+	"math"
+	"slices"
+)
 
 // Name is the name of the master for which clients ask.
 const Name = "rlserver"
@@ -21,6 +25,7 @@ type Member struct {
 	Contact
 
 	ID    string
+	Rank  int // 1 for the home, 2 for its heir, and otherwise 0
 	Votes bool
 	Heard bool // it answers pings; for the judging node, those of the others
 	Gone  bool // it is known not to run: its port is closed, it has announced its stop, or it was declared down
@@ -69,13 +74,14 @@ func (v view) choices() []Member {
 	return nil
 }
 
-// welcoming returns the members that welcome clients and fulfill is.
+// welcoming returns the members that welcome clients and fulfill is. The home and its heir come first.
 func (v view) welcoming(is func(Member) bool) (found []Member) {
 	for _, m := range v.members {
 		if m.Welcomes && is(m) {
 			found = append(found, m)
 		}
 	}
+	slices.SortStableFunc(found, func(a, b Member) int { return cmp.Or(a.Rank, math.MaxInt) - cmp.Or(b.Rank, math.MaxInt) })
 	return found
 }
 

@@ -75,8 +75,8 @@ type Answer struct {
 	Others []Member
 }
 
-// Ask returns the answer for a client that does or does not use TLS. A node names itself whenever it can, because
-// some libraries take every new answer for a failover.
+// Ask returns the answer for a client that does or does not use TLS. It names the home, or else its heir. Otherwise a node
+// names itself whenever it can, because some libraries take every new answer for a failover.
 func (d *Directory) Ask(secure bool) (a Answer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -92,7 +92,9 @@ func (d *Directory) Ask(secure bool) (a Answer) {
 	}
 	a.Master = First(d.choices, secure)
 	noneFits := a.Master == nil && len(d.choices) > 0
-	if index(d.choices, self.ID) >= 0 || noneFits {
+	ranks := a.Master != nil && a.Master.Rank > 0
+	isChoice := index(d.choices, self.ID) >= 0 && !ranks
+	if isChoice || noneFits {
 		a.Master = &self
 	}
 	return a

@@ -3,8 +3,8 @@ package fitness
 import "time"
 
 const (
-	cpuRounds = 5                     // the rounds that a CPUMeter looks back on
-	punctual  = 10 * time.Millisecond // a timer that is later found the process unable to run
+	meterRounds = 5                     // the rounds that a CPUMeter or TrafficMeter looks back on
+	punctual    = 10 * time.Millisecond // a timer that is later found the process unable to run
 )
 
 // CPUUse tells a node that is slow from its work from one that is slow anyway. A quota, a hypervisor or a neighbor can
@@ -16,7 +16,10 @@ type CPUUse struct {
 }
 
 // busy reports whether the process uses much of what it can get. Two of three nodes get half as much again in a drain.
-func (u CPUUse) busy() bool { return u.Used > 0.4*u.CanRun*float64(u.Cores) }
+func (u CPUUse) busy() bool { return !u.within(0.4) }
+
+// within reports whether the process uses at most a fraction of what it can get.
+func (u CPUUse) within(fraction float64) bool { return u.Used <= fraction*u.CanRun*float64(u.Cores) }
 
 // strained reports whether the process has real work, and often has to wait for a core.
 func (u CPUUse) strained() bool { return u.Used >= 0.1 && u.CanRun < 0.8 }
@@ -53,7 +56,7 @@ func (m *CPUMeter) Woke(delay time.Duration) {
 // EndRound takes the CPU time since the start, and returns the use in the last rounds.
 func (m *CPUMeter) EndRound(now time.Time, used time.Duration, cores int) CPUUse {
 	m.current.at, m.current.used = now, used
-	m.earlier = append(m.earlier[max(len(m.earlier)-cpuRounds, 0):], m.current)
+	m.earlier = append(m.earlier[max(len(m.earlier)-meterRounds, 0):], m.current)
 	first := m.earlier[0]
 	if !now.After(first.at) {
 		return CPUUse{Cores: cores, CanRun: 1}

@@ -39,7 +39,7 @@ func TestDrainObstacles(t *testing.T) {
 // metered returns what a CPUMeter makes of a process with two cores.
 func metered(percentOfCore int64, lateOfTen int) (use CPUUse) {
 	var m CPUMeter
-	for second := range int64(2 * cpuRounds) {
+	for second := range int64(2 * meterRounds) {
 		for i := range 10 {
 			m.Woke(time.Duration(lateOfTen-i) * 2 * punctual)
 		}

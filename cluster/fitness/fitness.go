@@ -25,6 +25,8 @@ type Report struct {
 	Memory    int64  `json:"memory"`
 	MaxMemory int64  `json:"max_memory"`
 
+	Traffic Traffic `json:"traffic,omitzero"`
+
 	// A member that nobody can call gets no Raft log, and learns of its drain from these fields.
 	Applied uint64 `json:"applied"`
 	Drained string `json:"drained,omitempty"` // an ID
@@ -66,6 +68,10 @@ type Cluster struct {
 	WaitForDate  []activity.WrongDate // other nodes, which nobody asks for their verdicts if they have never registered
 	Difference   activity.Difference
 
+	Home, Heir string        // IDs, or ""
+	NoHome     string        // what rules a home out, or ""
+	HomeAfter  time.Duration // how long the callers must gather at one member, times the multiplier; 0 on a gateway
+
 	SoughtBy string // the name of a member of the cluster that had this node's address before it created its own, or ""
 }
 
@@ -89,6 +95,7 @@ type Judgment struct {
 	NoSuccessors []string
 	// LeftWith is the date for which the judging node has given its slots away, if its field Left is true.
 	LeftWith activity.WrongDate
+	Home     Homing
 
 	// Every member keeps these times, so that a new leader goes on where the old one has left off.
 	slow, well, outvoted, unreached streak
@@ -108,6 +115,9 @@ func Judge(c *Cluster, before *Judgment, now time.Time) *Judgment {
 	j.judgePolicies(c, before, now)
 	j.judgeDisks(c)
 	j.judgeSpeed(c, now)
+	if c.HomeAfter > 0 {
+		j.judgeHome(c, &before.Home, now)
+	}
 	return j
 }
 

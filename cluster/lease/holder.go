@@ -83,7 +83,7 @@ func (h *holder) tick(now int64, view Replicated, out *Output) {
 	if now < h.nextRequest {
 		return
 	}
-	h.nextRequest = now + h.cfg.Tick
+	h.nextRequest = now + h.cfg.Tick - (now+h.cfg.Phase)%h.cfg.Tick
 	if !h.canUseGrants(view) {
 		return
 	}

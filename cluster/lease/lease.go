@@ -62,6 +62,7 @@ type Config struct {
 	Self  NodeID
 	Lease int64 // duration of a grant
 	Tick  int64 // interval between grant requests
+	Phase int64 // the requests are due when the time plus Phase is a multiple of Tick
 	Poll  int64 // interval at which the leader asks voters to stop granting to silent nodes
 	// Guard is how much earlier a lease ends than its grants. It leaves time to send a reply after
 	// the last check of the lease.

@@ -13,7 +13,7 @@ import (
 func withFaults(p node.Platform) node.Platform {
 	faultinject.Install(faultinject.Hooks{
 		Now: &p.Now, Date: &p.Date, Boottime: &p.Boottime, Serving: &p.Serving, Storing: &p.Storing, Files: &p.Files,
-		ForwardTimeout: &p.ForwardTimeout,
+		ForwardTimeout: &p.ForwardTimeout, HomeAfter: &p.HomeAfter,
 	}, os.Getenv)
 	return p
 }

@@ -7,10 +7,11 @@ type Status struct {
 	NeedsAttention bool      `json:"needs_attention"` // a finding is not a note
 	Findings       []Finding `json:"findings"`        // the most serious first
 
-	Node    string `json:"node"`    // the node that answered
-	Mode    string `json:"mode"`    // of that node: standalone, cluster or gateway
-	Cluster string `json:"cluster"` // the cluster's ID; empty until the node has joined
-	Leader  string `json:"leader"`  // empty if there is none
+	Node    string `json:"node"`           // the node that answered
+	Mode    string `json:"mode"`           // of that node: standalone, cluster or gateway
+	Cluster string `json:"cluster"`        // the cluster's ID; empty until the node has joined
+	Leader  string `json:"leader"`         // empty if there is none
+	Home    string `json:"home,omitempty"` // the member that gets all slots; empty if they are spread
 
 	Nodes   []Node  `json:"nodes"` // members, then gateways
 	Moves   []Move  `json:"moves"`

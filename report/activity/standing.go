@@ -4,6 +4,7 @@ package activity
 type Standing struct {
 	Cluster   string // the ID
 	Leader    string // a name, or "" if none is known
+	Home      string // a name, or "" if the slots are spread
 	Applied   uint64 // Raft log index
 	Rebalance Rebalance
 	ToMove    int // slots
@@ -15,9 +16,13 @@ type Rebalance string
 // The values of Rebalance, as replies spell them.
 const (
 	RebalanceOn     Rebalance = "on"
+	RebalanceEven   Rebalance = "even"
 	RebalancePaused Rebalance = "paused"
 	RebalanceRests  Rebalance = "rests until the members change"
 )
+
+// Moves reports whether slots move by themselves.
+func (r Rebalance) Moves() bool { return r == RebalanceOn || r == RebalanceEven }
 
 // The states of a member.
 const (

@@ -125,6 +125,7 @@ type Resources struct {
 	Memory, MaxMemory int64         // for buckets, in bytes
 	CPU               time.Duration // since the start
 	Cores             int           // that the process may use
+	Decisions         uint64        // for its own callers, since the start
 	AutoDrain         bool          // --auto-drain
 }
 

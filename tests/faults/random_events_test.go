@@ -249,6 +249,7 @@ func (r *randomRun) restart(n *harness.Node) {
 func (r *randomRun) addNode() {
 	n := harness.NewNode(r.t, fmt.Sprint("n", len(r.Nodes)+1)).RecordServed(r.served)
 	n.Host, n.Flags = servertest.Network(r.t).NewAddr(), r.joinFlags()
+	r.prepare(n)
 	r.note("add %s", n.Name)
 	n.Start(r.t)
 	r.history.record(func() { r.Nodes = append(r.Nodes, n) })

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/testing/faultinject"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 	"github.com/rlserver/rlserver/tests/harness"
 )
@@ -48,6 +49,8 @@ const (
 // unless its owner has failed, and no more than those if nothing has. Some keys of RL.ALLOW have six limits, and get
 // refunds, resets and restores too.
 //
+// In two of seven schedules, the callers first make one node the home, and later move or scatter. The rules are the same.
+//
 // With -tags invariants, the nodes also panic if one starts to serve a slot that another may still serve, if a Raft
 // term falls, if members apply different entries at one index or differ in their state at every 16th, or if a count
 // breaks a rule of state/account/DESIGN.md.
@@ -83,7 +86,7 @@ func TestRepairAwaitsARemoval(t *testing.T) {
 	servertest.Long(t)
 	servertest.Simulate(t, func(t *testing.T) {
 		r := newRandomRun(t, 2, newResults())
-		r.traffic = startTraffic(t, r.processes())
+		r.traffic = startTraffic(t, r.processes(), true)
 		_, followers := harness.WaitLeader(t, r.Nodes...)
 		removed := followers[0]
 		r.unwanted[removed] = true
@@ -121,6 +124,7 @@ type randomRun struct {
 	healed  bool
 	cure    func() // ends the last ailment
 
+	judgedUntil  time.Time      // see judgedFor
 	gatewayStart time.Time      // of its present process
 	unanswered   sync.WaitGroup // the commands that operate has sent
 
@@ -143,7 +147,7 @@ func newRandomRun(t *testing.T, seed uint64, results *results) *randomRun {
 		"--gateway-secret-file", servertest.WriteFile(t, "secret", strings.Repeat("g", 32)),
 		"--max-memory", fmt.Sprint(maxMemory), "--max-key", fmt.Sprint(longestName), "--drain-timeout", drainTimeout.String(),
 	}
-	r.testCluster = newTestClusterOf(t, 5-2*int(seed%2), nil, r.flags...)
+	r.testCluster = newTestClusterOf(t, 5-2*int(seed%2), func(_ int, n *harness.Node) { r.prepare(n) }, r.flags...)
 	r.gateway = &harness.Node{Name: "gateway", Dir: t.TempDir(), Host: r.Nodes[0].Host + "00"}
 	r.gateway.Flags = append(r.joinFlags(), "--role", "gateway")
 	r.gateway.Start(t).ExpectReady(t)
@@ -151,9 +155,15 @@ func newRandomRun(t *testing.T, seed uint64, results *results) *randomRun {
 	return r
 }
 
+func (r *randomRun) prepare(n *harness.Node) {
+	if hasHomes(r.seed) {
+		n.Env = append(n.Env, fmt.Sprint(faultinject.HomeAfter, "=", homeAfter))
+	}
+}
+
 // run causes the events, heals the cluster, and checks it. A tour then does everything once that can be refused.
 func (r *randomRun) run() {
-	r.traffic = startTraffic(r.t, r.processes())
+	r.traffic = startTraffic(r.t, r.processes(), !hasHomes(r.seed))
 	r.traffic.every(surveyEvery, r.survey)
 	r.keepKnocking()
 	r.keepKeysBusy()
@@ -168,13 +178,16 @@ func (r *randomRun) run() {
 	if !r.office.backup() {
 		r.t.Fatal("the first backup has failed")
 	}
-	draws := eventsPerRun
+	draws, kinds := eventsPerRun, append(r.faults(), r.commands()...)
+	if hasHomes(r.seed) {
+		kinds = append(kinds, r.gather().events()...)
+	}
 	if beginsWithReturn(r.seed) {
 		r.loseAndReturnCounts()
 		draws -= eventsOfReturn
 	}
 	r.office.work()
-	for _, event := range deck(r.random, append(r.faults(), r.commands()...))[:draws] {
+	for _, event := range deck(r.random, kinds)[:draws] {
 		r.pause()
 		r.do(event)
 	}
@@ -233,7 +246,6 @@ func (r *randomRun) tour(members []*harness.Node) {
 			}
 		}
 	}
-	r.repair() // the leader judges by past seconds, so it may have drained a slow node after its cure
 	commands := r.commands()
 	accept(commands[:1]) // the flood
 	const ample = "64mb" // a full memory refuses restores and slots
@@ -298,6 +310,7 @@ func (r *randomRun) repair() (members []*harness.Node) {
 	r.restartAll()
 	r.unanswered.Wait()
 	<-time.After(time.Until(r.history.linksGoodFrom(time.Now()))) // a command that a cut has held back may still take effect
+	<-time.After(time.Until(r.judgedUntil))
 	for begun := time.Now(); ; <-time.After(time.Second / 2) {
 		members, flaw := r.inspect()
 		if flaw == "" {
@@ -331,8 +344,8 @@ func (r *randomRun) inspect() (members []*harness.Node, flaw string) {
 				return nil, fmt.Sprintf("%s should have %s %s: %v\n%s", n.Name, field, want, status, list)
 			}
 		}
-		if status["slots_owned"] == "0" {
-			return nil, n.Name + " owns no slots: " + list
+		if mayOwn := status["home"] == "" || status["home"] == n.Name; mayOwn == (status["slots_owned"] == "0") {
+			return nil, fmt.Sprintf("%s owns %s slots, and the home is %q: %s", n.Name, status["slots_owned"], status["home"], list)
 		}
 	}
 	return members, ""

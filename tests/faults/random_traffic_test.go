@@ -55,7 +55,7 @@ func nthWrite(n int) write {
 }
 
 // startTraffic sets the policies, and starts the clients. The last of all is the gateway.
-func startTraffic(t *testing.T, all []*harness.Node) *traffic {
+func startTraffic(t *testing.T, all []*harness.Node, withStrict bool) *traffic {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	tr := &traffic{t: t, stopped: ctx.Done(), passed: map[string][]harness.Admission{}, writes: map[write]bool{}}
@@ -65,6 +65,9 @@ func startTraffic(t *testing.T, all []*harness.Node) *traffic {
 	}
 	t.Cleanup(tr.stop)
 	for _, l := range strictLimits() {
+		if !withStrict {
+			break
+		}
 		all[0].Do(t, fmt.Sprintf("RL.POLICY.SET %s TIER %[1]s %s %s FORCE", l.tier, l.words, strictly))
 		for i := range clientsPerLimit {
 			tr.checks = append(tr.checks, fmt.Sprintf("RL.CHECK %d-%s TIER %[2]s", i, l.tier))
@@ -138,7 +141,7 @@ func (tr *traffic) stopAndCheck(nodes []*harness.Node) {
 			t.Errorf("%s: %d too many passed", check, over)
 		}
 	}
-	if len(tr.passed) == 0 || len(tr.writes) == 0 {
+	if nonePassed := len(tr.checks) > 0 && len(tr.passed) == 0; nonePassed || len(tr.writes) == 0 {
 		t.Errorf("%d clients passed, and %d writes were answered", len(tr.passed), len(tr.writes))
 	}
 	nodes[0].Do(t, "RL.POLICY.SET last LIMIT 1 WINDOW 1s TIER last")

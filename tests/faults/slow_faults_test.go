@@ -62,6 +62,9 @@ func firewalled(t *testing.T, n *harness.Node, _ []*harness.Node) func() {
 	return servertest.Network(t).ClosePort(n.Host + ":17379")
 }
 
+// judgedFor is how long after its cure a node can still be drained, because the leader judges by past seconds.
+const judgedFor = 7 * time.Second
+
 // sicken returns an event that gives one node of a whole cluster an ailment, until the links heal. The next event
 // comes before, during or after the node's drain.
 func (r *randomRun) sicken(what string, sick ailment) func() {
@@ -72,7 +75,11 @@ func (r *randomRun) sicken(what string, sick ailment) func() {
 		n := pick(r.random, r.wanted())
 		r.note("%s %s", n.Name, what)
 		r.spoilLinks([]*harness.Node{n})
-		r.cure = sick(r.t, n, append(r.Others(n), r.gateway))
+		cure := sick(r.t, n, append(r.Others(n), r.gateway))
+		r.cure = sync.OnceFunc(func() {
+			cure()
+			r.judgedUntil = time.Now().Add(judgedFor)
+		})
 		<-time.After(12*time.Second + time.Duration(r.random.Int64N(int64(8*time.Second))))
 	}
 }

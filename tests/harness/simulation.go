@@ -60,7 +60,7 @@ func (l launch) simulate(t *testing.T) *Server {
 		Storing: sim.disk.storing,
 	}
 	ended := faultinject.Install(faultinject.Hooks{
-		Now: &p.Now, Date: &p.Date, Boottime: &p.Boottime, Serving: &p.Serving, Simulated: true,
+		Now: &p.Now, Date: &p.Date, Boottime: &p.Boottime, Serving: &p.Serving, HomeAfter: &p.HomeAfter, Simulated: true,
 	}, func(name string) string {
 		value, _ := l.lookupEnv(name)
 		return value

@@ -260,7 +260,7 @@ func whyUnsettled(s *adminapi.Status, wanted []string) error {
 			return fmt.Errorf("%s has no lease", n.Name)
 		}
 	}
-	if s.SlotsToMove > 0 && s.Rebalance == string(activity.RebalanceOn) {
+	if s.SlotsToMove > 0 && activity.Rebalance(s.Rebalance).Moves() {
 		return fmt.Errorf("%d slots have yet to move", s.SlotsToMove)
 	}
 	return nil

@@ -103,7 +103,10 @@ func printStatus(w io.Writer, s *adminapi.Status) {
 		fmt.Fprintln(w)
 		printWrapped(w, "", summarizeGateways(healthy))
 	}
-	if s.SlotsToMove > 0 && s.Rebalance == string(activity.RebalanceOn) {
+	if s.Home != "" {
+		fmt.Fprintf(w, "\nThe home is %s. It gets all slots, so its callers wait for no other node.\n", s.Home)
+	}
+	if s.SlotsToMove > 0 && activity.Rebalance(s.Rebalance).Moves() {
 		fmt.Fprintf(w, "\nSlots that have yet to move: %d. rlserver cluster watch shows the progress.\n", s.SlotsToMove)
 	}
 }

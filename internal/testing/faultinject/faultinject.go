@@ -24,6 +24,7 @@ const (
 	WallSteps  = "TEST_WALL_STEPS"  // comma-separated offsets through which the wall clock cycles
 	DateFile   = "TEST_DATE_FILE"   // file with the offset of the system's date, such as 744h
 	PauseFile  = "TEST_PAUSE_FILE"  // while this file exists, the clock for leases stands still
+	HomeAfter  = "TEST_HOME_AFTER"  // how long callers must gather at a node before it becomes the home, such as 2s
 	Impatient  = "TEST_IMPATIENT"   // if set, a forwarded request times out as in a release
 )
 
@@ -45,6 +46,7 @@ type Hooks struct {
 	Files    *func(dir string) snapshot.FS
 
 	ForwardTimeout *time.Duration
+	HomeAfter      *time.Duration
 	Simulated      bool // the node runs in the process of a test, in simulated time
 }
 
@@ -54,6 +56,9 @@ func Install(h Hooks, getenv func(string) string) (ended func() error) {
 	ended = func() error { return nil }
 	if !h.Simulated && getenv(Impatient) == "" {
 		*h.ForwardTimeout = forwardTimeout
+	}
+	if text := getenv(HomeAfter); text != "" {
+		*h.HomeAfter = must(time.ParseDuration(text))
 	}
 	host, rate := *h.Boottime, int64(0)
 	if text := getenv(ClockRate); text != "" {

@@ -35,7 +35,7 @@ func BuildServer(root string, flags ...string) (dir string, err error) {
 func Build(module, packages, dir string, flags ...string) error {
 	goCommand := func(args ...string) (string, error) {
 		var stderr strings.Builder
-		cmd := exec.Command("go", slices.Concat(args, flags, []string{"-buildvcs=false", packages})...)
+		cmd := exec.Command("go", slices.Concat(args, flags, []string{"-buildvcs=false", "-pgo=off", packages})...)
 		cmd.Dir, cmd.Stderr = module, &stderr
 		if slices.Contains(flags, "-race") {
 			cmd.Env = append(cmd.Environ(), "CGO_ENABLED=1")
