@@ -6,6 +6,7 @@ import { Connection, type Settings, Timeout, UnsentError } from "./connection.js
 import { UnavailableError } from "./results.js";
 
 const PROBE_MS = 500; // between the probes of a server that has failed
+const RANK_MS = 2000; // between the questions whether a server is the home
 const LOOKUP_MS = 5000; // between the lookups of a name
 const RETIRE_MS = 5000; // for the last calls to an address that a name no longer has
 const CHANGES = new Set(["RL.REFUND", "RL.RESET"]); // their replies may wait for the servers' disks or for Raft
@@ -16,6 +17,7 @@ export class Node {
   readonly address: string;
   failedAt = -Infinity; // while it answers
   nextProbe = 0;
+  rank = Infinity; // 1 for the home, and 2 for the server to ask next
   readonly #settings: Settings;
   readonly #timeoutMs: number;
   #connection?: Connection;
@@ -69,6 +71,7 @@ export class Nodes {
   readonly #settings: Settings;
   readonly #timeoutMs: number;
   #nodes: Node[] = []; // of all entries
+  #nextRanking = performance.now() + RANK_MS; // a short script needs none
 
   constructor(addresses: Address[], settings: Settings, timeoutMs: number) {
     this.#entries = addresses.map((address) => ({ ...address, nextLookup: Infinity, nodes: new Map() }));
@@ -80,7 +83,10 @@ export class Nodes {
     void this.lookUp(); // before the application can fill the thread pool
   }
 
-  /** Returns a server that answers, by the command's key. Without one, it returns that with the oldest failure. */
+  /**
+   * Returns a server that answers: the home, or else one by the command's key. Without one, it returns that with the
+   * oldest failure.
+   */
   choose(words: Command, tried: Node[]): Node | undefined {
     const nodes = this.#nodes;
     this.#maintain(nodes);
@@ -88,7 +94,7 @@ export class Nodes {
     let best: Node | undefined;
     for (let i = 0; i < nodes.length; i++) {
       const node = nodes[(first + i) % nodes.length] as Node;
-      if (!tried.includes(node) && (!best || node.failedAt < best.failedAt)) best = node;
+      if (!tried.includes(node) && (!best || isBetter(node, best))) best = node;
     }
     return best;
   }
@@ -118,6 +124,10 @@ export class Nodes {
     for (const entry of this.#entries) {
       if (now >= entry.nextLookup) this.#lookUp(entry).catch(() => {}); // keep the known addresses
     }
+    if (nodes.length > 1 && now >= this.#nextRanking) {
+      this.#nextRanking = now + Math.max(RANK_MS, this.#timeoutMs);
+      for (const node of nodes) void this.#askRank(node);
+    }
     for (const node of nodes) {
       if (nodes.length === 1 || node.failedAt === -Infinity || now < node.nextProbe) continue;
       node.nextProbe = now + Math.max(PROBE_MS, this.#timeoutMs);
@@ -126,6 +136,11 @@ export class Nodes {
         () => this.failed(node),
       );
     }
+  }
+
+  async #askRank(node: Node): Promise<void> {
+    const rank = node.failedAt === -Infinity && (await node.send(["RL.NODE.RANK"]).catch(() => 0));
+    node.rank = Number(rank) || Infinity;
   }
 
   /** Joins the running lookup, or starts one. A result that comes after the timeout still serves later calls. */
@@ -165,6 +180,10 @@ export class Nodes {
       node.close();
     }, RETIRE_MS).unref();
   }
+}
+
+function isBetter(node: Node, other: Node): boolean {
+  return node.failedAt === other.failedAt ? node.rank < other.rank : node.failedAt < other.failedAt;
 }
 
 function hash(key: string): number {

@@ -28,7 +28,7 @@ async function eventually(condition) {
 /**
  * Relays to the server. Each command gets the next fault: "lose" it, "drop" its reply and hang up, "mute" the
  * connection, or let its replies "trickle" at 9,000 bytes per second. While the relay is loading, it refuses
- * decisions and probes with LOADING.
+ * decisions and probes with LOADING. It replies to RL.NODE.RANK with its rank, if it has one.
  */
 async function relay(t, ...faults) {
   const proxy = Object.assign(new EventEmitter(), { sent: [], faults });
@@ -38,8 +38,9 @@ async function relay(t, ...faults) {
     t.after(() => client.destroy());
     client.on("error", () => {}).on("close", () => server.end());
     client.on("data", (data) => {
-      if (proxy.loading && /RL\.|PING/i.test(data)) return client.write("-LOADING rlserver is starting\r\n");
-      if (data.includes("RL.")) {
+      const refused = proxy.loading && `${data}`.match(/RL\.|PING/gi);
+      if (refused) return client.write("-LOADING rlserver is starting\r\n".repeat(refused.length));
+      if (/RL\.(?!NODE)/.test(data)) {
         fault ??= faults.shift();
         proxy.sent.push(`${data}`);
         proxy.emit("sent");
@@ -47,6 +48,7 @@ async function relay(t, ...faults) {
       return fault === "lose" ? client.destroy() : server.write(data);
     });
     server.on("data", (data) => {
+      if (proxy.rank && `${data}`.startsWith(":0\r\n")) data.write(`:${proxy.rank}`);
       if (fault === "drop") return client.destroy();
       if (fault !== "trickle") return fault === "mute" || client.write(data);
       client.write(data.subarray(0, 450));
@@ -312,6 +314,24 @@ for (const fault of ["drop", "mute"]) {
     await eventually(async () => !(await both.allow(lost, 100, "365d")).fallback && proxy.sent.length > 1);
   });
 }
+
+test("the home gets all calls, and its heir those during its failure", async (t) => {
+  const all = [await relay(t), await relay(t), await relay(t)];
+  const [third, heir, home] = all;
+  [home.rank, heir.rank] = [1, 2];
+  const three = connect({}, all.map((proxy) => proxy.address));
+  const calls = async () => {
+    for (const proxy of all) proxy.sent = [];
+    assert.equal(await chargeMany(three, randomUUID()), 0);
+    return all.map((proxy) => proxy.sent.length > 0).join();
+  };
+  await eventually(async () => (await calls()) === "false,false,true");
+  home.loading = true;
+  await calls();
+  assert.deepEqual([third.sent.length, heir.sent.length > 0], [0, true]);
+  [home.loading, home.rank, heir.rank] = [false, 0, 0];
+  await eventually(async () => (await calls()) === "true,true,true");
+});
 
 test("a settlement is retried on another server", async (t) => {
   const key = randomUUID();

@@ -16,6 +16,7 @@ from ._threads import in_thread, is_address, lookup
 from ._transport import Asyncio, Blocking
 
 PROBE_SECONDS = 0.5  # between the probes of a server that has failed
+RANK_SECONDS = 2  # between the questions whether a server is the home
 LOOKUP_SECONDS = 5  # between the lookups of a name
 CHANGES = ("RL.REFUND", "RL.RESET")  # their replies may wait for the servers' disks or for Raft
 CHANGE_TIMEOUT_SECONDS = 5
@@ -30,6 +31,7 @@ class Node:
     changes: Link  # a server replies in order, so on one connection every decision would wait behind a change
     failed_at: float | None = None  # None while it answers
     next_probe: float = -math.inf
+    rank: float = math.inf  # 1 for the home, and 2 for the server to ask next
 
     async def send(self, command: Command) -> Any:
         if command[0] not in CHANGES:
@@ -73,17 +75,21 @@ class Nodes:
         self._transport = transport
         self._timeout = timeout
         self._probe_pause = max(PROBE_SECONDS, timeout)
+        self._next_ranking = time.monotonic() + RANK_SECONDS  # a short script needs none
         self.heard_at = -math.inf  # when a server last answered
         for entry in self._entries:
             self._set_hosts(entry, [entry.host])
 
     def choose(self, command: Command, tried: Sequence[Node]) -> Node | None:
-        """Return a server that answers, by the command's key. Without one, return that with the oldest failure."""
+        """Return a server that answers: the home, or else one by the command's key.
+
+        Without one, return that with the oldest failure.
+        """
         nodes = [node for entry in self._entries for node in entry.nodes.values()]
         self._maintain(nodes)
         first = hash(command[1]) % len(nodes)
         untried = [node for node in nodes[first:] + nodes[:first] if node not in tried]
-        return min(untried, key=lambda node: node.failed_at or -math.inf, default=None)
+        return min(untried, key=lambda node: (node.failed_at or -math.inf, node.rank), default=None)
 
     def answered(self, node: Node) -> None:
         node.failed_at = None
@@ -107,10 +113,21 @@ class Nodes:
                 for node in retired:
                     self._transport.spawn(node.close())
                 in_thread(self._look_up, entry)
+        if len(nodes) > 1 and now >= self._next_ranking:
+            self._next_ranking = now + max(RANK_SECONDS, self._timeout)
+            for node in nodes:
+                self._transport.spawn(self._ask_rank(node))
         for node in nodes:
             if len(nodes) > 1 and node.failed_at is not None and now >= node.next_probe:
                 node.next_probe = now + self._probe_pause
                 self._transport.spawn(self._probe(node))
+
+    async def _ask_rank(self, node: Node) -> None:
+        rank = 0
+        if node.failed_at is None:
+            with suppress(RedisError, OSError, UnsentError):
+                rank = await node.link.send(["RL.NODE.RANK"])
+        node.rank = rank or math.inf
 
     async def _probe(self, node: Node) -> None:
         try:

@@ -100,7 +100,7 @@ class Relay(socketserver.BaseRequestHandler):
     """Each command gets the next fault: "lose" it, "drop" its reply and hang up, or "mute" the connection.
 
     "hold" stops the connection until the event released is set. While the relay is loading,
-    it refuses decisions and probes with LOADING.
+    it refuses decisions and probes with LOADING. It replies to RL.NODE.RANK with its rank, if it has one.
     """
 
     def handle(self):
@@ -108,10 +108,12 @@ class Relay(socketserver.BaseRequestHandler):
         self.server.connections += 1
         with socket.create_connection(self.server.upstream.split(":")) as upstream:
             while data := (source := select([self.request, upstream], [], [])[0][0]).recv(65536):
-                if self.server.loading and re.search(rb"RL\.|PING", data):
-                    self.reply(b"-LOADING rlserver is starting\r\n")
+                if self.server.loading and (refused := re.findall(rb"RL\.|PING", data)):
+                    self.reply(b"-LOADING rlserver is starting\r\n" * len(refused))
                     continue
-                if b"RL." in data and source is self.request:
+                if self.server.rank and source is upstream:
+                    data = re.sub(rb"^:0\r\n", b":%d\r\n" % self.server.rank, data)
+                if re.search(rb"RL\.(?!NODE)", data) and source is self.request:
                     self.server.sent.put(data)
                     if self.server.faults and not fault:
                         fault = self.server.faults.pop(0)
@@ -138,6 +140,7 @@ def relay_on(host, port=0, upstream="RLSERVER"):
         server.address = f"{host}:{server.server_address[1]}"
         server.faults = []
         server.loading = False
+        server.rank = 0
         server.released = threading.Event()
         server.connections = 0
         server.bytes_per_second = math.inf

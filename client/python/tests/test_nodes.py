@@ -53,6 +53,23 @@ def test_failed_server_is_skipped_until_it_answers(connect, settings, relay, key
     eventually(lambda: not limiter.allow(lost, 100, "365d").fallback and relay.sent.qsize() > 1)
 
 
+def test_home_gets_all_calls_and_then_its_heir(connect, relays, key):
+    _, heir, home = three = [relays("127.0.0.1") for _ in range(3)]
+    home.rank, heir.rank = 1, 2
+    limiter = connect(address=[relay.address for relay in three])
+
+    def asked():
+        before = [relay.sent.qsize() for relay in three]
+        assert charge_many(limiter, f"{key}-{sum(before)}") == 0
+        return [relay.sent.qsize() > sent for relay, sent in zip(three, before, strict=True)]
+
+    eventually(lambda: asked() == [False, False, True])
+    home.loading = True
+    assert asked() == [False, True, False]
+    home.loading, home.rank, heir.rank = False, 0, 0
+    eventually(lambda: all(asked()))
+
+
 def test_settlement_is_retried_on_another_server(connect, relays, key):
     both = [relays("127.0.0.1"), relays("127.0.0.1")]
     limiter = connect(address=[relay.address for relay in both], timeout=1)
