@@ -71,8 +71,7 @@ func (f front) envoyEdits(addr, application string, limiters []string) []string 
 		edits = append(edits, port(fmt.Sprint(":", 10379+i)), port(limiter))
 	}
 	if len(limiters) == 1 { // that service does not overwrite the mark, so the ceiling would apply to all requests
-		const otherNodes = "- endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 1038"
-		edits = append(edits, otherNodes, "#", "{decision: unchecked}", "{decision: unknown}")
+		edits = append(edits, "- {priority: 1,", "#", "- {priority: 2,", "#", "{decision: unchecked}", "{decision: unknown}")
 	}
 	if f == authzFront { // with so many hops, the first entry counts
 		return append(edits, "user: proxy", "user: proxy\n"+strings.Repeat(" ", 30)+`hops: "100"`)

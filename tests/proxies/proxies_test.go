@@ -71,10 +71,9 @@ func TestSingleNode(t *testing.T) {
 	node := startEnvoyNode(t, servertest.FreeAddr(t), examplePassword)
 	var edits []string
 	for _, i := range []string{"0", "1"} {
-		edits = append(edits, "server 127.0.0.1:938"+i, "#",
-			"- endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 1038"+i, "#")
+		edits = append(edits, "server 127.0.0.1:938"+i, "#")
 	}
-	edits = append(edits, " 127.0.0.1:9380 127.0.0.1:9381", "")
+	edits = append(edits, "- {priority: 1,", "#", "- {priority: 2,", "#", " 127.0.0.1:9380 127.0.0.1:9381", "")
 	var sites []*site
 	for _, p := range []proxy{nginx(), caddy(), recentCaddy()} {
 		servertest.Need(t, p.probe...)

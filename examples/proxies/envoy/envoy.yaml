@@ -156,6 +156,11 @@ static_resources:
                             num_retries: 2
                             # Envoy also takes max_interval for the timeout of each attempt.
                             retry_back_off: {base_interval: 0.01s, max_interval: 60s}
+                            retry_priority:
+                              name: envoy.retry_priorities.previous_priorities
+                              typed_config:
+                                "@type": type.googleapis.com/envoy.extensions.retry.priority.previous_priorities.v3.PreviousPrioritiesConfig
+                                update_frequency: 1
                             host_selection_retry_max_attempts: 5
                             retry_host_predicate:
                               - name: envoy.retry_host_predicates.previous_hosts
@@ -228,10 +233,11 @@ static_resources:
       load_assignment:
         cluster_name: rlserver
         endpoints:
-          - lb_endpoints: # for a single node or a gateway, keep only one line
-              - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 10379}}}
-              - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 10380}}}
-              - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 10381}}}
+          # Envoy asks the first node that is healthy. That becomes the home, and then forwards nothing.
+          # Keep the order of the nodes' names. For a single node or a gateway, keep only one line.
+          - {priority: 0, lb_endpoints: [{endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 10379}}}}]}
+          - {priority: 1, lb_endpoints: [{endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 10380}}}}]}
+          - {priority: 2, lb_endpoints: [{endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 10381}}}}]}
 
     - name: application
       connect_timeout: 10s

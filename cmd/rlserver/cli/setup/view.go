@@ -69,7 +69,10 @@ func (v view) proxy() view {
 			"fastcgi-headers.conf", "uwsgi-headers.conf", "scgi-headers.conf", "grpc-headers.conf",
 		}
 	case envoy:
-		v.Asked, v.Files = v.Addrs(v.Ports().GRPC), []string{"envoy.yaml", caCert}
+		v.Files = []string{"envoy.yaml", caCert}
+		for _, host := range slices.SortedFunc(slices.Values(v.Hosts), byNodeName) { // as the role of the home is passed on
+			v.Asked = append(v.Asked, joinAddr(host, v.Ports().GRPC))
+		}
 	case caddy:
 		v.Files = []string{"password.caddy", "ask.caddy", "check.caddy", "outage.caddy", caCert}
 	case traefik:
@@ -83,6 +86,8 @@ func (v view) proxy() view {
 	}
 	return v
 }
+
+func byNodeName(a, b string) int { return strings.Compare(folderOf(a), folderOf(b)) }
 
 func (v view) user(name string) user {
 	return v.Users[slices.IndexFunc(v.Users, func(u user) bool { return u.Name == name })]
@@ -106,6 +111,9 @@ func (view) SharedName() string { return sharedName }
 
 // HasGateway reports whether the proxy asks a gateway on its machine.
 func (v view) HasGateway() bool { return v.Proxy != envoy && v.Proxy != noProxy }
+
+// AsksOne reports whether Envoy asks only one node while that is healthy. A larger cluster is meant to share the load.
+func (v view) AsksOne() bool { return len(v.Asked) <= 3 }
 
 // HasNames reports whether any host is a name.
 func (v view) HasNames() bool { return slices.ContainsFunc(v.Hosts, isName) }

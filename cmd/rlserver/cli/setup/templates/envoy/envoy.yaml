@@ -125,6 +125,11 @@ static_resources:
                           num_retries: 2
                           # Envoy also takes max_interval for the timeout of each attempt.
                           retry_back_off: {base_interval: 0.01s, max_interval: 60s}
+                          retry_priority:
+                            name: envoy.retry_priorities.previous_priorities
+                            typed_config:
+                              "@type": type.googleapis.com/envoy.extensions.retry.priority.previous_priorities.v3.PreviousPrioritiesConfig
+                              update_frequency: 1
                           host_selection_retry_max_attempts: 5
                           retry_host_predicate:
                             - name: envoy.retry_host_predicates.previous_hosts
@@ -211,9 +216,17 @@ static_resources:
       load_assignment:
         cluster_name: rlserver
         endpoints:
-          - lb_endpoints:{{if .Example}} # for a single node or a gateway, keep only one line{{end}}
+{{- if .AsksOne}}
+          # Envoy asks the first node that is healthy. That becomes the home, and then forwards nothing.
+          # Keep the order of the nodes' names.{{if .Example}} For a single node or a gateway, keep only one line.{{end}}
+{{- range $i, $_ := .Asked}}
+          - {priority: {{$i}}, lb_endpoints: [{endpoint: {address: {socket_address: {{template "socket" .}}}}}]}
+{{- end}}
+{{- else}}
+          - lb_endpoints:
 {{- range .Asked}}
               - endpoint: {address: {socket_address: {{template "socket" .}}}}
+{{- end}}
 {{- end}}
 
     - name: application
