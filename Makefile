@@ -6,8 +6,9 @@ SHELL := bash
 MAKEFLAGS += --no-builtin-rules --warn-undefined-variables
 
 # Compile with the settings of a release. The server, tests, tools and the last release
-# then share one compilation of each dependency.
-export GOFLAGS := $(shell go env GOFLAGS) -trimpath
+# then share one compilation of each dependency. A build with the profile would share nothing, so only
+# build, dist and bench use it.
+export GOFLAGS := $(shell go env GOFLAGS) -trimpath -pgo=off
 export CGO_ENABLED := 0
 
 # Optional variables, as in: make run ARGS='--addr 127.0.0.1:7400', make fuzz FUZZTIME=1h.
@@ -21,6 +22,8 @@ SEEDS ?= 2000
 TARGETS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
 FORMATS ?= archive deb rpm wheel npm
 DIST ?= dist
+# PGO=off builds without cmd/rlserver/default.pgo. Tests pass it.
+PGO ?= auto
 
 # The commit for rlserver --version. It is empty without git.
 COMMIT ?= $(shell git describe --always --exclude '*' --abbrev=12 --dirty=.dirty 2>/dev/null)
@@ -31,6 +34,8 @@ TOOLS := .cache/tools/$(shell go env GOVERSION)
 # All Go modules except scripts/tools.
 MODULES = $(shell scripts/modules)
 RUFF_ARGS := --no-cache --config client/python/pyproject.toml client/python examples/recipes scripts/bench/apps tests/proxies/testdata
+
+build dist bench: export GOFLAGS += -pgo=$(PGO)
 
 .PHONY: help
 help: ## show this list
@@ -131,6 +136,10 @@ fuzz: ## fuzz each target for longer (FUZZTIME=10m)
 .PHONY: bench
 bench: ## compare with Redis and other peers, and update docs/reference/benchmarks.md (ARGS=--help lists the options)
 	go run ./scripts/bench $(ARGS)
+
+.PHONY: pgo
+pgo: ## profile the benchmarks, and write cmd/rlserver/default.pgo, for which make build optimizes
+	go run ./scripts/bench profile
 
 .PHONY: lint
 lint: $(TOOLS)/golangci-lint ## check style and formatting

@@ -10,6 +10,7 @@ import (
 // which a user chooses, so each suite has a pattern for the titles of the tables, rows and columns that it leaves out.
 func published() map[string]string {
 	return map[string]string{
+		"home":       `requests/s`,
 		"existing":   `pipeline 64|between its turns|× INCR`,
 		"latency":    `p99\.9|p99 × Redis.*|work, s|.* (ranges|usage|nodes|process)`,
 		"new":        `requests/s|× INCREX`,

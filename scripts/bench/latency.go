@@ -133,6 +133,9 @@ func (b *bench) startForLatency(ctx context.Context, r row) (t *target, keys []i
 			return nil, nil, err
 		}
 	}
+	if _, err := query(ctx, nodes[0].addr, "RL.SLOT.REBALANCE", "OFF"); err != nil { // or it would become the home
+		return nil, nil, err
+	}
 	owned, err := keysByOwner(ctx, nodes, b.keys)
 	if err != nil {
 		return nil, nil, err

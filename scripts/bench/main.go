@@ -46,6 +46,7 @@ func suites() []suite {
 	const million = 1_000_000
 	newRows := []row{increx("86400"), allow("86400")}
 	return []suite{
+		{"home", "a plain client and three nodes, beside Redis with sentinels", true, million, 1, plainRows(100, 1), (*bench).home},
 		{"existing", "decisions for existing keys, beside Redis and Valkey", true, million, 1, existingRows(), (*bench).existing},
 		{"new", "CPU time and memory for new keys", true, 2 * million, 1, newRows, (*bench).newKeys},
 		{"steady", "new keys arrive while old ones are deleted", true, 0, 1, steadyRows(), (*bench).steady},
@@ -66,6 +67,7 @@ func suites() []suite {
 		{"middleware", "Express and FastAPI, beside express-rate-limit and slowapi", false, 0, 1, middlewareRows(), (*bench).middleware},
 		{"wide", "each command, route, gRPC call and subcommand, on a small and a large input", false, 100_000, 0, wideRows(), (*bench).wide},
 		{"replay", "reading an access log, beside GoAccess", false, million, 3, replayRows(), (*bench).replay},
+		{"profile", "writes " + profileFile + "; make pgo runs it", false, million, 1, profileRows(), (*bench).profile},
 	}
 }
 

@@ -47,12 +47,13 @@ func parseOptions(args []string, help io.Writer) (options, error) {
 		return err
 	})
 	fs.Func("pipelines", "`list` of pipeline lengths for existing, settle (default 1,16,64), conditions (1,16),\n"+
-		"cluster (16,64), node and clients (1)",
+		"cluster (16,64), home (1,64), node and clients (1)",
 		numbers(&o.pipelines, 1, 1000))
 	o.perSecond = []int{3000, 10_000}
 	fs.Func("rates", "`list` of requests per second for rates (default 3000,10000); gRPC gets only the first",
 		numbers(&o.perSecond, 100, 100_000))
-	fs.DurationVar(&o.duration, "duration", 6*time.Second, "`time` for which rates, node, gateways and setup measure a row in each round")
+	fs.DurationVar(&o.duration, "duration", 6*time.Second,
+		"`time` for which home, rates, node, gateways and setup measure a row in each round")
 	rlserverPath := fs.String("rlserver", "", "`program` of rlserver (default: build it)")
 	flags := fs.String("rlserver-flags", "", "additional `flags` for rlserver, separated by spaces;\n"+
 		"the baseline and the suite replay do not get them")

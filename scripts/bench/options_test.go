@@ -11,7 +11,7 @@ func TestOptions(t *testing.T) {
 		args, suites, out string
 		rounds, keys      int // keys is for the first suite
 	}{
-		{"", "existing new steady full cluster rates node gateways setup", "", 5, 1_000_000},
+		{"", "home existing new steady full cluster rates node gateways setup", "", 5, 1_000_000},
 		{"--rounds 3 large disk --redis r", "large disk", "", 3, 10_000_000},
 		{"new --keys 5000", "new", "-", 5, 5000},
 		{"new --baseline old", "new", "-", 5, 2_000_000},
@@ -43,7 +43,7 @@ func TestOptionsRefused(t *testing.T) {
 		"--pipelines 1,x":     "from 1 to 1000",
 		"--rates 3000,5":      "from 100 to 100000",
 		"--duration 2m":       "from 100ms to 1m, got 2m0s",
-		"exsting":             `"exsting"; choose from existing, new`,
+		"exsting":             `"exsting"; choose from home, existing, new`,
 		"--keys 0 --rounds 0": "--rounds", // the second error is reported too
 	} {
 		_, err := parseOptions(strings.Fields(args), io.Discard)

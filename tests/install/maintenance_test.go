@@ -89,7 +89,7 @@ func (s *site) maintain(t *testing.T) {
 			"openssl s_client -connect 10.0.0.6:9379 </dev/null | openssl x509 | cmp - production/10.0.0.6/server.crt")
 	})
 
-	run(t, root, "make", "dist", "VERSION=99.0.0", "DIST="+s.dir+"/next", "TARGETS=linux/"+runtime.GOARCH, "FORMATS=deb")
+	run(t, root, "make", "dist", "PGO=off", "VERSION=99.0.0", "DIST="+s.dir+"/next", "TARGETS=linux/"+runtime.GOARCH, "FORMATS=deb")
 	s.run(t, "rm dist/rlserver_*; cp next/* dist")
 	s.underTraffic(t, "upgrade", func() { s.run(t, block(t, upgradePage, "--out production\n")) })
 	s.await(t, "the nodes and the gateway are upgraded", `rlserver status --json | jq -e '[.nodes[].figures.version] == [range(4) | "99.0.0"]'`)

@@ -108,7 +108,7 @@ func TestFromGitWithoutTags(t *testing.T) {
 	t.Run("go install", func(t *testing.T) {
 		dir := t.TempDir()
 		t.Setenv("GOBIN", dir)
-		run(t, dir, "go", "install", module+"/cmd/rlserver@latest")
+		run(t, dir, "go", "install", "-pgo=off", module+"/cmd/rlserver@latest")
 		if got := run(t, dir, "./rlserver", "--version"); !strings.HasSuffix(got, "+"+commit[:12]) {
 			t.Errorf("--version prints %q, but the commit is %s", got, commit)
 		}

@@ -19,7 +19,8 @@ func TestDebianPackage(t *testing.T) {
 	servertest.Need(t, "man", "--version")
 	trackSources(t)
 	dir := t.TempDir()
-	run(t, root, "make", "dist", "DIST="+dir, "TARGETS=linux/"+runtime.GOARCH, "FORMATS=deb", "VERSION=1.2.3", "COMMIT=0123456789ab")
+	run(t, root, "make", "dist", "PGO=off", "DIST="+dir, "TARGETS=linux/"+runtime.GOARCH, "FORMATS=deb",
+		"VERSION=1.2.3", "COMMIT=0123456789ab")
 	run(t, dir, "sha256sum", "--check", "SHA256SUMS")
 	deb := "rlserver_1.2.3_linux_" + runtime.GOARCH + ".deb"
 	run(t, dir, "dpkg-deb", "--extract", deb, ".")

@@ -142,7 +142,7 @@ func (p *project) output(t *testing.T, args ...string) string {
 
 func (p *project) pack(t *testing.T, format string) {
 	t.Helper()
-	p.run(t, "make", "-C", inCheckout(t, "."), "dist", "FORMATS="+format, "VERSION=1.2.3-rc.1", "DIST="+p.dir)
+	p.run(t, "make", "-C", inCheckout(t, "."), "dist", "PGO=off", "FORMATS="+format, "VERSION=1.2.3-rc.1", "DIST="+p.dir)
 	p.run(t, "sha256sum", "--check", "SHA256SUMS")
 }
 
