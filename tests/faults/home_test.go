@@ -93,6 +93,9 @@ func TestSlotsFollowTheCallers(t *testing.T) {
 		<-time.After(2 * time.Minute)
 		s.expectHome(third, s.Nodes...) // no traffic is no reason to move
 
+		s.ask(90*time.Second, func(second int) *harness.Node { return s.Nodes[second/10%3] })
+		s.expectHome(third, s.Nodes...) // nor are callers that keep coming back
+
 		s.ask(80*time.Second, func(second int) *harness.Node { return s.Nodes[second%3] })
 		s.expectSpread()
 		s.expectRanks(":1:0:0")

@@ -39,7 +39,8 @@ func TestFailoverInProduction(t *testing.T) {
 	}
 	servertest.NeedRoot(t)
 	dist := t.TempDir()
-	run(t, root, "env", "DIST="+dist, "sh", "-ec", strings.ReplaceAll(block(t, productionPage, "make build"), "amd64", runtime.GOARCH))
+	build := strings.ReplaceAll(block(t, productionPage, "make build"), "amd64", runtime.GOARCH)
+	run(t, root, "env", "PGO=off", "DIST="+dist, "sh", "-ec", build)
 	start := func(t *testing.T) *site {
 		t.Helper()
 		t.Parallel()

@@ -126,7 +126,7 @@ func TestStoppingNodeIsAvoided(t *testing.T) {
 	stopping := &harness.Node{Name: "stopping", Dir: t.TempDir(), Flags: harness.ProxyFlags("--shutdown-delay", "1m")}
 	stopping.Start(t).ExpectReady(t)
 	defer stopping.Kill(t)
-	grpc := node.GRPCAddr + "," + stopping.GRPCAddr
+	grpc := stopping.GRPCAddr + "," + node.GRPCAddr // Envoy prefers the first
 	sites := []*site{envoy().start(t, grpc), extAuthz().start(t, grpc)}
 	for _, s := range sites {
 		servertest.Eventually(t, s.name+" asks the other node", func() bool { return s.send(t, login()).passed() })

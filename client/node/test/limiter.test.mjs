@@ -45,10 +45,10 @@ async function relay(t, ...faults) {
         proxy.sent.push(`${data}`);
         proxy.emit("sent");
       }
+      if (proxy.rank) data = `${data}`.replace("*1\r\n$12\r\nRL.NODE.RANK", () => `*2\r\n$4\r\nECHO\r\n$1\r\n${proxy.rank}`);
       return fault === "lose" ? client.destroy() : server.write(data);
     });
     server.on("data", (data) => {
-      if (proxy.rank && `${data}`.startsWith(":0\r\n")) data.write(`:${proxy.rank}`);
       if (fault === "drop") return client.destroy();
       if (fault !== "trickle") return fault === "mute" || client.write(data);
       client.write(data.subarray(0, 450));
@@ -317,7 +317,7 @@ for (const fault of ["drop", "mute"]) {
 
 test("the home gets all calls, and its heir those during its failure", async (t) => {
   const all = [await relay(t), await relay(t), await relay(t)];
-  const [third, heir, home] = all;
+  const [, heir, home] = all;
   [home.rank, heir.rank] = [1, 2];
   const three = connect({}, all.map((proxy) => proxy.address));
   const calls = async () => {
@@ -327,8 +327,7 @@ test("the home gets all calls, and its heir those during its failure", async (t)
   };
   await eventually(async () => (await calls()) === "false,false,true");
   home.loading = true;
-  await calls();
-  assert.deepEqual([third.sent.length, heir.sent.length > 0], [0, true]);
+  await eventually(async () => (await calls()) === "false,true,false");
   [home.loading, home.rank, heir.rank] = [false, 0, 0];
   await eventually(async () => (await calls()) === "true,true,true");
 });

@@ -126,7 +126,7 @@ class Nodes:
         rank = 0
         if node.failed_at is None:
             with suppress(RedisError, OSError, UnsentError):
-                rank = await node.link.send(["RL.NODE.RANK"])
+                rank = int(await node.link.send(["RL.NODE.RANK"]))
         node.rank = rank or math.inf
 
     async def _probe(self, node: Node) -> None:

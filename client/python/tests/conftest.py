@@ -111,8 +111,9 @@ class Relay(socketserver.BaseRequestHandler):
                 if self.server.loading and (refused := re.findall(rb"RL\.|PING", data)):
                     self.reply(b"-LOADING rlserver is starting\r\n" * len(refused))
                     continue
-                if self.server.rank and source is upstream:
-                    data = re.sub(rb"^:0\r\n", b":%d\r\n" % self.server.rank, data)
+                if self.server.rank:
+                    echo = b"*2\r\n$4\r\nECHO\r\n$1\r\n%d" % self.server.rank
+                    data = data.replace(b"*1\r\n$12\r\nRL.NODE.RANK", echo)
                 if re.search(rb"RL\.(?!NODE)", data) and source is self.request:
                     self.server.sent.put(data)
                     if self.server.faults and not fault:

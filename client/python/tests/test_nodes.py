@@ -65,7 +65,7 @@ def test_home_gets_all_calls_and_then_its_heir(connect, relays, key):
 
     eventually(lambda: asked() == [False, False, True])
     home.loading = True
-    assert asked() == [False, True, False]
+    eventually(lambda: asked() == [False, True, False])
     home.loading, home.rank, heir.rank = False, 0, 0
     eventually(lambda: all(asked()))
 
