@@ -62,7 +62,7 @@ func (n *Node) standingIn(view *raftfsm.View) activity.Standing {
 		s.Rebalance = activity.RebalancePaused
 	case raftfsm.BalanceRests:
 		s.Rebalance = activity.RebalanceRests
-	case raftfsm.BalanceOn:
+	case raftfsm.BalanceOn, raftfsm.BalanceEven:
 		s.Rebalance = activity.RebalanceOn
 		if view.Even {
 			s.Rebalance = activity.RebalanceEven

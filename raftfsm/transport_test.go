@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/rlserver/rlserver/internal/base/background"
-
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
 

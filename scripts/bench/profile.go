@@ -95,8 +95,8 @@ func cpuProfile(ctx context.Context, p *process, duration time.Duration) (*profi
 	if err != nil {
 		return nil, err
 	}
-	defer response.Body.Close()
-	return profile.Parse(response.Body)
+	recorded, err := profile.Parse(response.Body)
+	return recorded, errors.Join(err, response.Body.Close())
 }
 
 // mergeProfiles keeps only what the compiler reads: the names of functions, and their lines. So no path of this
