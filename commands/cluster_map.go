@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,7 +24,16 @@ type mapNode struct {
 	port   int64
 	alive  bool
 	ranges []ownedRange
+
+	master   *mapNode // nil unless the node is listed as a replica
+	replicas []*mapNode
 }
+
+// head returns the master of n's shard.
+func (n *mapNode) head() *mapNode { return cmp.Or(n.master, n) }
+
+// shard returns n and its replicas.
+func (n *mapNode) shard() []*mapNode { return append([]*mapNode{n}, n.replicas...) }
 
 // ownedRange is an inclusive range of slots and its owner.
 type ownedRange struct {
@@ -66,7 +76,23 @@ func (d *Dispatcher) clusterMap() *clusterMap {
 	for _, r := range a.owned {
 		r.owner.ranges = append(r.owner.ranges, r)
 	}
+	a.listReplicas()
 	return a
+}
+
+// listReplicas makes the other live nodes the replicas of a node that owns all slots. Libraries forget a master
+// without slots, and would then know no node to ask for a new map when the owner fails.
+func (a *clusterMap) listReplicas() {
+	if len(a.owned) != 1 {
+		return
+	}
+	home := a.owned[0].owner
+	for _, n := range a.nodes {
+		if n.alive && n != home {
+			n.master = home
+			home.replicas = append(home.replicas, n)
+		}
+	}
 }
 
 // withMap returns a handler that passes the cluster map to write. It fails with CLUSTERDOWN if this
@@ -89,6 +115,8 @@ func hostOf(addr string) string {
 
 func clusterMyID(c *Call, a *clusterMap) { c.W.BulkString(a.self.ID) }
 
+func clusterMyShardID(c *Call, a *clusterMap) { c.W.BulkString(a.self.head().ID) }
+
 // clusterSlots implements CLUSTER SLOTS. Clients give up on an empty reply. So while no slot has an
 // owner, the reply assigns all slots to the first live node, which accepts any command.
 func clusterSlots(c *Call, a *clusterMap) {
@@ -100,41 +128,55 @@ func clusterSlots(c *Call, a *clusterMap) {
 	w := c.W
 	w.Array(len(owned))
 	for _, r := range owned {
-		w.Array(3)
+		shard := r.owner.shard()
+		w.Array(2 + len(shard))
 		w.Int(int64(r.first))
 		w.Int(int64(r.last))
-		w.Array(4)
-		w.BulkString(r.owner.host)
-		w.Int(r.owner.port)
-		w.BulkString(r.owner.ID)
-		w.Map(0)
+		for _, n := range shard {
+			w.Array(4)
+			w.BulkString(n.host)
+			w.Int(n.port)
+			w.BulkString(n.ID)
+			w.Map(0)
+		}
 	}
 }
 
 func clusterShards(c *Call, a *clusterMap) {
 	w := c.W
-	w.Array(len(a.nodes))
-	for _, n := range a.nodes {
+	masters := slices.DeleteFunc(slices.Clone(a.nodes), func(n *mapNode) bool { return n.master != nil })
+	w.Array(len(masters))
+	for _, master := range masters {
 		w.Map(2)
-		c.field("slots").Array(2 * len(n.ranges))
-		for _, r := range n.ranges {
+		c.field("slots").Array(2 * len(master.ranges))
+		for _, r := range master.ranges {
 			w.Int(int64(r.first))
 			w.Int(int64(r.last))
 		}
-		c.field("nodes").Array(1)
-		w.Map(7)
-		c.field("id").BulkString(n.ID)
-		c.field("port").Int(n.port)
-		health := "online"
-		if !n.alive {
-			health = "fail"
+		shard := master.shard()
+		c.field("nodes").Array(len(shard))
+		for _, n := range shard {
+			c.describeShardNode(n)
 		}
-		c.field("ip").BulkString(n.host)
-		c.field("endpoint").BulkString(n.host)
-		c.field("role").BulkString("master")
-		c.field("replication-offset").Int(0)
-		c.field("health").BulkString(health)
 	}
+}
+
+func (c *Call) describeShardNode(n *mapNode) {
+	role, health := "master", "online"
+	if n.master != nil {
+		role = "replica"
+	}
+	if !n.alive {
+		health = "fail"
+	}
+	c.W.Map(7)
+	c.field("id").BulkString(n.ID)
+	c.field("port").Int(n.port)
+	c.field("ip").BulkString(n.host)
+	c.field("endpoint").BulkString(n.host)
+	c.field("role").BulkString(role)
+	c.field("replication-offset").Int(0)
+	c.field("health").BulkString(health)
 }
 
 // clusterNodes implements CLUSTER NODES. As in Redis, every line ends with a bare \n; redis-cli
@@ -142,28 +184,44 @@ func clusterShards(c *Call, a *clusterMap) {
 func clusterNodes(c *Call, a *clusterMap) {
 	var b strings.Builder
 	for _, n := range a.nodes {
-		flags, link := "master", "connected"
-		if n == a.self {
-			flags = "myself,master"
-		}
-		switch {
-		case n.alive:
-		case n.Epoch == 0: // a majority has declared the node dead, and other nodes own its slots
-			flags, link = flags+",fail", "disconnected"
-		default:
-			flags, link = flags+",fail?", "disconnected"
-		}
-		fmt.Fprintf(&b, "%s %s:%d@%d %s - 0 0 %d %s", n.ID, n.host, n.port, port(n.BusAddr), flags, n.Epoch, link)
-		for _, r := range n.ranges {
-			if r.first == r.last {
-				fmt.Fprintf(&b, " %d", r.first)
-			} else {
-				fmt.Fprintf(&b, " %d-%d", r.first, r.last)
-			}
-		}
-		b.WriteString("\n")
+		b.WriteString(a.line(n) + "\n")
 	}
 	c.W.Verbatim(b.String())
+}
+
+func clusterReplicas(c *Call, a *clusterMap, of *mapNode) {
+	c.W.Array(len(of.replicas))
+	for _, n := range of.replicas {
+		c.W.BulkString(a.line(n))
+	}
+}
+
+// line describes a node for CLUSTER NODES and CLUSTER REPLICAS.
+func (a *clusterMap) line(n *mapNode) string {
+	flags, masterID, link := "master", "-", "connected"
+	if n.master != nil {
+		flags, masterID = "slave", n.master.ID
+	}
+	if n == a.self {
+		flags = "myself," + flags
+	}
+	switch {
+	case n.alive:
+	case n.Epoch == 0: // a majority has declared the node dead, and other nodes own its slots
+		flags, link = flags+",fail", "disconnected"
+	default:
+		flags, link = flags+",fail?", "disconnected"
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s %s:%d@%d %s %s 0 0 %d %s", n.ID, n.host, n.port, port(n.BusAddr), flags, masterID, n.Epoch, link)
+	for _, r := range n.ranges {
+		if r.first == r.last {
+			fmt.Fprintf(&b, " %d", r.first)
+		} else {
+			fmt.Fprintf(&b, " %d-%d", r.first, r.last)
+		}
+	}
+	return b.String()
 }
 
 // clusterInfo implements CLUSTER INFO. The state is "fail" if any slot has no owner. Slots of an

@@ -18,6 +18,7 @@ type pairCluster struct {
 	*fakeCluster
 
 	unowned     bool // no slot has an owner
+	home        bool // node 0 owns all slots
 	unreachable bool // node 1 is unreachable
 	down        bool // node 1 has been declared dead, so its epoch is 0
 }
@@ -40,6 +41,9 @@ func (p *pairCluster) Nodes() []commands.NodeInfo {
 func (p *pairCluster) Slots() []commands.SlotRange {
 	if p.unowned {
 		return []commands.SlotRange{{First: 0, Last: 16383}}
+	}
+	if p.home {
+		return []commands.SlotRange{{First: 0, Last: 9, Owner: "node-0", Version: 1}, {First: 10, Last: 16383, Owner: "node-0", Version: 2}}
 	}
 	return []commands.SlotRange{
 		{First: 0, Last: 0, Owner: "node-0", Version: 1},
@@ -148,6 +152,23 @@ func TestDegradedCluster(t *testing.T) {
 	pair.Expect(1, "CLUSTER SLOTS", `[[0 16383 ["192.0.2.1" 7379 "`+id0+`" []]]]`)
 	pair.Expect(1, "CLUSTER NODES", `"`+id0+` 192.0.2.1:7379@17379 master - 0 0 3 connected\n`)
 	pair.Expect(1, "CLUSTER INFO", `"cluster_state:fail\r\ncluster_slots_assigned:0\r\n`)
+}
+
+// A library must know another node when the home fails, so the other live nodes are listed as the home's replicas.
+func TestClusterWithHome(t *testing.T) {
+	pair, p := newPairWithMap(t, nil)
+	p.home = true
+	home := `["192.0.2.1" 7379 "` + id0 + `" []]`
+	replica := id1 + ` 2001:db8::1:7380@17380 myself,slave ` + id0 + ` 0 0 5 connected`
+	pair.Expect(1, "CLUSTER SLOTS", `[[0 16383 `+home+` ["2001:db8::1" 7380 "`+id1+`" []]]]`)
+	pair.Expect(1, "CLUSTER NODES", `"`+id0+` 192.0.2.1:7379@17379 master - 0 0 3 connected 0-16383\n`+replica+`\n"`)
+	pair.Expect(1, "CLUSTER REPLICAS "+id0, `["`+replica+`"]`)
+	pair.Expect(1, "CLUSTER MYSHARDID", `"`+id0+`"`)
+	pair.Expect(1, "CLUSTER SHARDS", `[["slots" [0 16383] "nodes" [`+
+		`["id" "`+id0+`" "port" 7379 "ip" "192.0.2.1" "endpoint" "192.0.2.1" "role" "master" "replication-offset" 0 "health" "online"] `+
+		`["id" "`+id1+`" "port" 7380 "ip" "2001:db8::1" "endpoint" "2001:db8::1" "role" "replica" "replication-offset" 0 "health" "online"]]]]`)
+	p.unreachable = true
+	pair.Expect(0, "CLUSTER SLOTS", `[[0 16383 `+home+`]]`)
 }
 
 // CLUSTER GETKEYSINSLOT respects the user's categories and key patterns.

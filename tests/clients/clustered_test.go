@@ -169,8 +169,9 @@ func waitForSlotMap(t *testing.T, ports []string) {
 func haveSameSlotMap(t *testing.T, ports []string) bool {
 	t.Helper()
 	first := sendCommand(t, "127.0.0.1:"+ports[0], "CLUSTER", "SLOTS")
-	return !slices.ContainsFunc(ports, func(port string) bool {
-		return !strings.Contains(first, port) || sendCommand(t, "127.0.0.1:"+port, "CLUSTER", "SLOTS") != first
+	allOwn := strings.Contains(sendCommand(t, "127.0.0.1:"+ports[0], "CLUSTER", "INFO"), "cluster_size:"+strconv.Itoa(len(ports)))
+	return allOwn && !slices.ContainsFunc(ports, func(port string) bool {
+		return sendCommand(t, "127.0.0.1:"+port, "CLUSTER", "SLOTS") != first
 	})
 }
 

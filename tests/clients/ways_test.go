@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/rlserver/rlserver/internal/testing/servertest"
 )
+
+var nodeFaults = []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGTERM}
 
 // TestFailoverOfLibraries kills, pauses and stops the node that each library uses. All libraries must get
 // decisions while that node is away. The test logs the times for the manual's table. It has the timeouts of the
@@ -26,8 +29,7 @@ func TestFailoverOfLibraries(t *testing.T) {
 	}
 	awaitDecisions(t, programs)
 
-	faults := []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGTERM}
-	for _, fault := range faults {
+	for _, fault := range nodeFaults {
 		// The gateway uses all nodes, so each fault affects its libraries.
 		spared := slices.DeleteFunc(slices.Clone(programs), func(p *askingProgram) bool { return p.way == byGateway })
 		for len(spared) > 0 {
@@ -37,10 +39,54 @@ func TestFailoverOfLibraries(t *testing.T) {
 			s.awaitWholeCluster(t)
 		}
 	}
+	logOutages(t, programs)
+}
+
+func logOutages(t *testing.T, programs []*askingProgram) {
+	t.Helper()
 	for _, p := range programs {
 		t.Logf("%-20s %-13s killed %.1f s, paused %.1f s, stopped %.1f s", p.name, p.way,
-			p.longest[faults[0]].Seconds(), p.longest[faults[1]].Seconds(), p.longest[faults[2]].Seconds())
+			p.longest[nodeFaults[0]].Seconds(), p.longest[nodeFaults[1]].Seconds(), p.longest[nodeFaults[2]].Seconds())
 	}
+}
+
+// TestFailoverOfTheHome is TestFailoverOfLibraries for a node with all slots. Each library has started while no other
+// node had any, so it must find one that it may never have heard of.
+func TestFailoverOfTheHome(t *testing.T) {
+	needIdleMachine(t)
+	servertest.BeforeRelease(t)
+	t.Setenv("TEST_HOME_AFTER", "1s")
+	all := readyClients(t)
+	s := startSite(t, all)
+	home := s.makeHome(t, s.nodes[1])
+	var programs []*askingProgram
+	for _, c := range all {
+		p := startProgram(t, c, s.addrs(c), s.ca)
+		p.awaitDecision(t)
+		programs = append(programs, keepAsking(t, p))
+	}
+	for _, fault := range nodeFaults {
+		awaitDecisions(t, programs)
+		survive(t, programs, home, fault)
+		s.awaitWholeCluster(t)
+		home = s.makeHome(t, s.nodes...) // the heir
+	}
+	logOutages(t, programs)
+}
+
+// makeHome asks the first of the nodes until one of them owns all slots, and returns that one.
+func (s *site) makeHome(t *testing.T, nodes ...*siteNode) (home *siteNode) {
+	t.Helper()
+	servertest.Eventually(t, "a home", func() bool {
+		for key := range 3 {
+			nodes[0].ask(t, "-r", "300", "RL.ALLOW", fmt.Sprint("load", key), "1000000", "1s")
+		}
+		return slices.ContainsFunc(nodes, func(n *siteNode) bool {
+			home = n
+			return strings.Contains(n.ask(t, "RL.CLUSTER.STATUS"), "\nslots_owned\n16384")
+		})
+	})
+	return home
 }
 
 // TestFailoverSendsOnce delays or loses the reply to one request of each library. A library that sent the request
