@@ -179,12 +179,12 @@ func (r *randomRun) run() {
 		r.t.Fatal("the first backup has failed")
 	}
 	draws, kinds := eventsPerRun, append(r.faults(), r.commands()...)
-	if hasHomes(r.seed) {
-		kinds = append(kinds, r.gather().events()...)
-	}
-	if beginsWithReturn(r.seed) {
+	if beginsWithReturn(r.seed) { // it needs spread slots, so the callers gather afterwards
 		r.loseAndReturnCounts()
 		draws -= eventsOfReturn
+	}
+	if hasHomes(r.seed) {
+		kinds = append(kinds, r.gather().events()...)
 	}
 	r.office.work()
 	for _, event := range deck(r.random, kinds)[:draws] {
