@@ -29,9 +29,6 @@ type mapNode struct {
 	replicas []*mapNode
 }
 
-// head returns the master of n's shard.
-func (n *mapNode) head() *mapNode { return cmp.Or(n.master, n) }
-
 // shard returns n and its replicas.
 func (n *mapNode) shard() []*mapNode { return append([]*mapNode{n}, n.replicas...) }
 
@@ -115,7 +112,7 @@ func hostOf(addr string) string {
 
 func clusterMyID(c *Call, a *clusterMap) { c.W.BulkString(a.self.ID) }
 
-func clusterMyShardID(c *Call, a *clusterMap) { c.W.BulkString(a.self.head().ID) }
+func clusterMyShardID(c *Call, a *clusterMap) { c.W.BulkString(cmp.Or(a.self.master, a.self).ID) }
 
 // clusterSlots implements CLUSTER SLOTS. Clients give up on an empty reply. So while no slot has an
 // owner, the reply assigns all slots to the first live node, which accepts any command.
