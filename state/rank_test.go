@@ -79,6 +79,9 @@ func floods() map[string]func(s *shop, i int) {
 		"strict":        visitors("login", "visitor%d", 1),
 		"keys":          func(s *shop, i int) { _, _ = s.Decide(fmt.Append(nil, i), perYear, take(1000), s.now) },
 		"as a customer": func(s *shop, i int) { _ = s.use(s.bucket("paths", s.customers[0], fmt.Sprint("/", i)), 1) },
+		"with IDs": func(s *shop, i int) {
+			_, _ = s.Decide(fmt.Append(nil, i), perYear, limit.Request{Cost: 1, ID: 1, Once: true}, s.now)
+		},
 	}
 }
 
@@ -309,5 +312,67 @@ func TestPlansLeaveRoomForOthers(t *testing.T) {
 	s.must(s.use(rate, 1))
 	if s.lost() > 0 || s.used(paths) != 1 || s.used(rate) != 1 || s.Stats().EvictedCustomers > 0 {
 		t.Errorf("%d customers lost their counts: %+v", s.lost(), s.Stats())
+	}
+}
+
+// once charges a customer's month for the request with that ID.
+func (s *shop) once(client string, id int) {
+	req := limit.Request{Cost: 1, ID: uint64(id + 1), Once: true}
+	_, err := s.DecideAll([]Ask{s.bucket("month", client, "")}, req, s.now, make([]limit.Decision, 1))
+	s.must(err)
+}
+
+// The IDs take a fifth of the memory. Without them, the retries would be billed again.
+func TestStrangersEvictNoRecentIDOfACustomer(t *testing.T) {
+	const requests = 6
+	for _, name := range []string{"with IDs", "days", "years", "hours", "one slot", "penalties", "keys"} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t, 40, 100_000)
+			for range 2 {
+				for id := range requests {
+					for _, client := range s.customers {
+						s.once(client, id)
+					}
+					s.now += 20e9
+				}
+				s.flood(name)
+			}
+			for _, client := range s.customers {
+				if used := s.used(s.bucket("month", client, "")); used != requests {
+					t.Fatalf("%s is billed for %d units, want %d", client, used, requests)
+				}
+			}
+			checkStore(t, s.Store)
+		})
+	}
+}
+
+func TestIDsOfCustomersGiveWay(t *testing.T) {
+	const memory = 100_000
+	for name, c := range map[string]struct {
+		customers int   // each has a count, and the first 40 have IDs
+		requests  int   // of each of these
+		age       int64 // of the IDs when the flood comes
+		mostBytes int64 // that they may keep
+	}{
+		"old ones to strangers":       {40, 6, 3600e9, memory / 16},
+		"too many to strangers":       {40, 50, 0, memory/16 + memory/4},
+		"recent ones to other counts": {1000, 6, 0, memory / 8},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t, c.customers, memory)
+			for id := range c.requests {
+				for _, client := range s.customers[:40] {
+					s.once(client, id)
+				}
+			}
+			s.now += c.age
+			s.eachUses()
+			s.flood("days")
+			if bytes, evicted := s.ids.bytes.Load(), s.Evictor.evictedCustomers.Load(); bytes > c.mostBytes || evicted > 0 {
+				t.Errorf("the IDs take %d bytes, want at most %d; %d customers were evicted", bytes, c.mostBytes, evicted)
+			}
+			checkStore(t, s.Store)
+		})
 	}
 }

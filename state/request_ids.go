@@ -3,6 +3,7 @@ package state
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/rlserver/rlserver/limit"
 )
@@ -13,7 +14,11 @@ const (
 	idsOneIn = 16
 	// rankedIDsLast is how many times longer the IDs of a ranked quota stay than those of strangers.
 	rankedIDsLast = 60
-	maxShedRounds = 24 // enough to reach the age 0
+	// The IDs of ranked quotas up to recentAge may take one in recentIDsOneIn bytes in addition, at the cost of strangers'
+	// counts. Otherwise a flood of visitors would get the retries of customers billed twice.
+	recentAge      = int64(10 * time.Minute)
+	recentIDsOneIn = 4
+	maxShedRounds  = 24 // enough to reach the age 0
 )
 
 // requestIDs bounds the number and the memory of request IDs. While memory is full, the oldest give way: shed goes
@@ -26,9 +31,11 @@ type requestIDs struct {
 	_      [64]byte     // as in Store
 	bytes  atomic.Int64 // the sum of idBytes
 
-	mu     sync.Mutex
-	next   int   // the next slot of the round
-	cutoff int64 // the round deletes the ended IDs of strangers up to this time
+	mu          sync.Mutex
+	next        int   // the next slot of the round
+	cutoff      int64 // the round deletes the ended IDs of strangers up to this time
+	ranked      int64 // the bytes of IDs that the last whole round has left to ranked quotas
+	rankedSoFar int64 // the same for this round
 }
 
 func (ri *requestIDs) count(bytes int64) {
@@ -49,40 +56,60 @@ func (ri *requestIDs) bytesOf(sl *slot, e *entry) int64 {
 	return idBytes(ri.specs.at(e.bits), &limit.Bucket{Reservations: sl.extra(e).reservations()})
 }
 
-// shed deletes the oldest request IDs if they take too much memory, and reports whether that has freed any.
-func (ri *requestIDs) shed(now int64) bool {
-	if ri.bytes.Load() <= ri.memory.ceiling.Load()/idsOneIn {
+// shed deletes the oldest request IDs if they take too much memory, and reports whether that has freed any. With
+// spareRecent, it leaves ranked quotas their recent IDs, unless these exceed their share.
+func (ri *requestIDs) shed(now int64, spareRecent bool) bool {
+	ceiling := ri.memory.ceiling.Load()
+	excess := ri.bytes.Load() - ceiling/idsOneIn
+	if excess <= 0 {
 		return false
 	}
 	ri.mu.Lock()
 	defer ri.mu.Unlock()
-	age := func() int64 { return min(max(now-ri.cutoff, 0), limit.QuotaTTL/rankedIDsLast) }
 	for range maxShedRounds * Slots {
+		age := min(max(now-ri.cutoff, 0), limit.QuotaTTL/rankedIDsLast)
 		if ri.next == 0 {
-			ri.cutoff = now - age()/4
+			age /= 4
 		}
-		sl := &ri.store.slots[ri.next]
-		ri.next = (ri.next + 1) % Slots
-		if ri.store.usedSlots.has(sl.number) && ri.shedSlot(sl, now, age()) > 0 {
+		rankedAge := age * rankedIDsLast
+		if spareRecent && rankedAge < recentAge && ri.ranked <= ceiling/recentIDsOneIn {
+			if excess <= ri.ranked {
+				return false // strangers are within their share too
+			}
+			rankedAge = recentAge
+		}
+		ri.cutoff = now - age
+		if ri.shedNext(now, age, rankedAge) > 0 {
 			return true
 		}
 	}
 	return false
 }
 
+// shedNext is shedSlot for the next slot of the round.
+func (ri *requestIDs) shedNext(now, age, rankedAge int64) (freed int64) {
+	if sl := &ri.store.slots[ri.next]; ri.store.usedSlots.has(sl.number) {
+		freed = ri.shedSlot(sl, now, age, rankedAge)
+	}
+	if ri.next = (ri.next + 1) % Slots; ri.next == 0 {
+		ri.ranked, ri.rankedSoFar = ri.rankedSoFar, 0
+	}
+	return freed
+}
+
 // shedSlot is limit.Reservations.Shed for all buckets of a slot.
-func (ri *requestIDs) shedSlot(sl *slot, now, age int64) (freed int64) {
+func (ri *requestIDs) shedSlot(sl *slot, now, age, rankedAge int64) (freed int64) {
 	sl.walkAll(func() {}, func(_ uint64, e *entry) {
 		ids := sl.extra(e).reservations()
 		if ids == nil {
 			return
 		}
-		freed += ri.change(sl, e, func(spec *limit.Spec) (keep bool) {
-			if ri.store.Evictor.rankOf(e.kind(), e.key(), spec) != strangerRank {
-				return ids.Shed(now, age*rankedIDsLast)
-			}
-			return spec.Algorithm == limit.Concurrency || ids.Shed(now, age)
-		})
+		if spec := ri.specs.at(e.bits); ri.store.Evictor.rankOf(e.kind(), e.key(), spec) != strangerRank {
+			freed += ri.change(sl, e, func(*limit.Spec) (keep bool) { return ids.Shed(now, rankedAge) })
+			ri.rankedSoFar += ri.bytesOf(sl, e)
+		} else if spec.Algorithm != limit.Concurrency {
+			freed += ri.change(sl, e, func(*limit.Spec) (keep bool) { return ids.Shed(now, age) })
+		}
 	})
 	return freed
 }
