@@ -114,8 +114,13 @@ func (k *modelKey) pausedMS(own *modelBucket, now int64) (ms int64) {
 
 // charged stores b in its place after a charge.
 func (m *model) charged(k *modelKey, b *modelBucket, place int, spec limit.Spec, now int64) {
-	for _, other := range k.all() {
-		other.seen = min(other.seen, now-16)
+	all, later := k.all(), now
+	slices.SortStableFunc(all, func(a, b *modelBucket) int { return int(b.seen&^15 - a.seen&^15) })
+	for _, other := range all {
+		if other != b {
+			later = min(other.seen, later-16)
+			other.seen = later
+		}
 	}
 	m.charges++
 	b.spec, b.seen, b.charge, k[place] = spec, now, m.charges, b

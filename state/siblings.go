@@ -234,12 +234,15 @@ func (s *Store) applyPause(p *part, d *limit.Decision) {
 }
 
 // ageSiblings precedes a charge of c's bucket, whose entry may be nil. It makes the key's other charges older,
-// because the requests of a batch have the same time.
+// in their order, because the requests of a batch have the same time.
 func (c *change) ageSiblings(charged *entry) {
 	const precision = 16 // of entry.charged
-	for _, e := range c.siblings(make(siblings, 0, limit.MaxBuckets)) {
+	all, later := c.siblings(make(siblings, 0, limit.MaxBuckets)), c.now
+	slices.SortStableFunc(all, func(a, b *entry) int { return cmp.Compare(b.charged(c.now), a.charged(c.now)) })
+	for _, e := range all {
 		if e != charged {
-			e.setCharged(min(e.charged(c.now), c.now-precision))
+			later = min(e.charged(c.now), later-precision)
+			e.setCharged(later)
 		}
 	}
 }

@@ -35,6 +35,19 @@ func TestComputedLimitsStillDeny(t *testing.T) {
 	}
 }
 
+// The requests of a batch have the same time.
+func TestBucketsKeepTheOrderOfTheirCharges(t *testing.T) {
+	s, specs := newStore(t), []limit.Spec{per(100, second), per(100, day), per(100, 30*day)}
+	for _, spec := range specs {
+		mustDecide(t, s, "k", spec, take(1), start)
+	}
+	for i, got := range s.InspectAll([]byte("k"), start) {
+		if want := specs[len(specs)-1-i]; got.Spec != want {
+			t.Errorf("bucket %d has %+v, want %+v", i, got.Spec, want)
+		}
+	}
+}
+
 // Two copies of a key have got their buckets in different orders.
 func TestCopiesFindBucketsByTheirLimits(t *testing.T) {
 	hourly, daily, monthly := per(100, day/24), per(100, day), per(100, 30*day)
