@@ -2,6 +2,7 @@ package faults_test
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -87,6 +88,9 @@ func TestSlotsFollowTheCallers(t *testing.T) {
 		s.expectRanks(":2:1:0")
 		s.expectShown(third, "/v1/status", `"home":"n2"`, `"needs_attention":false`)
 		s.expectShown(third, "/", "home n2")
+		if status := harness.Run(s.t, "status", "--url", "http://"+adminAddr(third)); !strings.Contains(status.Stdout, "The home is n2.") {
+			s.t.Errorf("status does not name the home: %+v", status)
+		}
 
 		s.askOnly(third, time.Minute)
 		s.expectHome(third, s.Nodes...)
@@ -113,7 +117,7 @@ func TestChangingCallersMakeNoHome(t *testing.T) {
 			withSlowCluster(t, func(t *testing.T, s *slowCluster) {
 				t.Helper()
 				before := s.first.Status(t)["applied"]
-				s.ask(100*time.Second, func(second int) *harness.Node { return s.Nodes[index(second)] })
+				s.ask(5*time.Minute, func(second int) *harness.Node { return s.Nodes[index(second)] })
 				if after := s.first.Status(t)["applied"]; after != before {
 					t.Errorf("the Raft log has grown from %s to %s", before, after)
 				}
@@ -175,6 +179,16 @@ func TestHeirTakesOverFromTheHome(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestHomeShortOfCPUSpreads(t *testing.T) {
+	withHome(t, func(s *slowCluster, home, _, _ *harness.Node) {
+		s.ask(time.Minute, func(int) *harness.Node {
+			home.UseCPU(time.Duration(runtime.NumCPU()) * time.Second / 2) // ask calls this twice a second
+			return home
+		})
+		s.expectSpread()
+	})
 }
 
 // A single node would have to evict a tenth of these counts.

@@ -34,7 +34,8 @@ type simulation struct {
 	disk     *SimulatedDisk
 	end      context.CancelFunc // ends the waits for the disk
 	killed   atomic.Bool
-	exitCode int // valid when the node has ended
+	cpu      atomic.Int64 // nanoseconds from UseCPU, because work takes no simulated time
+	exitCode int          // valid when the node has ended
 }
 
 // simulate starts a server as cmd/rlserver does, in this process.
@@ -55,7 +56,7 @@ func (l launch) simulate(t *testing.T) *Server {
 	log, stopLog := node.LimitRepeats(slog.NewJSONHandler(s.Log, &slog.HandlerOptions{Level: &cfg.LogLevel}))
 	p := node.Platform{
 		Now: time.Now, Boottime: Clock(t), Listen: sim.host.Listen, Dial: sim.host.Dial,
-		CPU:     func() time.Duration { return 0 }, // work takes no simulated time
+		CPU:     func() time.Duration { return time.Duration(sim.cpu.Load()) },
 		Files:   func(dir string) snapshot.FS { return mortalFS{simulatedFS{snapshot.Dir(dir), sim.disk}, &sim.killed} },
 		Storing: sim.disk.storing,
 	}
@@ -163,6 +164,9 @@ func Clock(t *testing.T) func() int64 {
 	}
 	return servertest.Boottime
 }
+
+// UseCPU adds to the CPU time that a simulated node reports.
+func (n *Node) UseCPU(d time.Duration) { n.simulated.cpu.Add(int64(d)) }
 
 // Isolate cuts all links between a simulated node and the others, until the test's network heals.
 // Clients still reach the node.
