@@ -347,6 +347,30 @@ func TestStrangersEvictNoRecentIDOfACustomer(t *testing.T) {
 	}
 }
 
+// The IDs of 20 minutes exceed the share of the recent ones, and those of the last ten do not.
+func TestOlderIDsLeaveTheRecentOnesTheirShare(t *testing.T) {
+	const customers, older, recent = 10, 100, 20
+	s := newShop(t, customers, 100_000)
+	send := func(from, to int) {
+		for id := from; id < to; id++ {
+			for _, client := range s.customers {
+				s.once(client, id)
+			}
+		}
+	}
+	send(0, older)
+	s.now += 11 * 60e9
+	send(older, older+recent)
+	s.now += 9 * 60e9
+	s.flood("days")
+	send(older, older+recent)
+	for _, client := range s.customers {
+		if used := s.used(s.bucket("month", client, "")); used != older+recent {
+			t.Fatalf("%s is billed for %d units, want %d", client, used, older+recent)
+		}
+	}
+}
+
 func TestIDsOfCustomersGiveWay(t *testing.T) {
 	const memory = 100_000
 	for name, c := range map[string]struct {

@@ -36,6 +36,7 @@ type requestIDs struct {
 	cutoff      int64 // the round deletes the ended IDs of strangers up to this time
 	ranked      int64 // the bytes of IDs that the last whole round has left to ranked quotas
 	rankedSoFar int64 // the same for this round
+	overShare   bool  // the last whole round has left ranked quotas only recent IDs, and these exceed their share
 }
 
 func (ri *requestIDs) count(bytes int64) {
@@ -72,8 +73,8 @@ func (ri *requestIDs) shed(now int64, spareRecent bool) bool {
 			age /= 4
 		}
 		rankedAge := age * rankedIDsLast
-		if spareRecent && rankedAge < recentAge && ri.ranked <= ceiling/recentIDsOneIn {
-			if excess <= ri.ranked {
+		if spareRecent && rankedAge < recentAge && !ri.overShare {
+			if excess <= min(ri.ranked, ceiling/recentIDsOneIn) {
 				return false // strangers are within their share too
 			}
 			rankedAge = recentAge
@@ -93,6 +94,7 @@ func (ri *requestIDs) shedNext(now, age, rankedAge int64) (freed int64) {
 	}
 	if ri.next = (ri.next + 1) % Slots; ri.next == 0 {
 		ri.ranked, ri.rankedSoFar = ri.rankedSoFar, 0
+		ri.overShare = rankedAge <= recentAge && ri.ranked > ri.memory.ceiling.Load()/recentIDsOneIn
 	}
 	return freed
 }
