@@ -142,7 +142,7 @@ func (s *site) addTokens(t *testing.T) {
 		s.run(t, deployCommand)
 	})
 	token := issuer.Sign(t, provider.Claims{"sub": "ada"})
-	s.run(t, `echo 'policies: [{name: only-ada, client: ada, limit: 7, window: 1d}]' | rlserver policies apply -`)
+	s.run(t, `echo 'policies: [{name: only-ada, client: ada, limit: 7, window: 1d}]' | rlserver policies apply --yes -`)
 	s.awaitPolicy(t, "only-ada")
 	s.run(t, "curl -si -H 'Authorization: Bearer "+token+"' http://"+proxyHost+":8080/ | grep only-ada")
 }
