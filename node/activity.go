@@ -2,14 +2,12 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/rlserver/rlserver/admin"
-	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/base/topk"
 	"github.com/rlserver/rlserver/policy/envoyconfig"
 	"github.com/rlserver/rlserver/report/activity"
@@ -136,23 +134,15 @@ func ruleTotals(answers []envoyconfig.AnswerCount) []activity.RuleRate {
 	return activity.Merge(r).Rules
 }
 
-// trackActivity keeps the rates and the history current, and sends a gateway's reports, until ctx ends.
-func (n *Node) trackActivity(ctx context.Context) {
-	marks := time.NewTicker(activity.MarkInterval)
-	defer marks.Stop()
-	for {
-		select {
-		case <-marks.C:
-			n.meter.Mark(n.clock.Elapsed())
-		case <-time.After(background.UntilTick(reportInterval)):
-			if n.gateway != nil {
-				n.gateway.SendActivity(n.ownActivity())
-				n.gateway.SendDenials(&n.denials)
-				continue
-			}
-			n.recorder.Record(n.health)
-		case <-ctx.Done():
-			return
-		}
+// markRates keeps the rates current.
+func (n *Node) markRates() { n.meter.Mark(n.clock.Elapsed()) }
+
+// reportActivity keeps a member's history current, and sends a gateway's reports.
+func (n *Node) reportActivity() {
+	if n.gateway == nil {
+		n.recorder.Record(n.health)
+		return
 	}
+	n.gateway.SendActivity(n.ownActivity())
+	n.gateway.SendDenials(&n.denials)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/rlserver/rlserver/cluster"
 	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/node/config"
+	"github.com/rlserver/rlserver/report/activity"
 )
 
 // startGrace is the longest time that connections wait in the listen queue for a starting node.
@@ -117,7 +118,8 @@ func (n *Node) startSweeps(ctx context.Context) {
 
 // startMaintenance starts the periodic tasks other than the sweeps. They run until ctx ends.
 func (n *Node) startMaintenance(ctx context.Context) {
-	n.tasks.Go(func() { n.trackActivity(ctx) })
+	n.tasks.Go(func() { background.Every(ctx, activity.MarkInterval, n.markRates) })
+	n.tasks.Go(func() { background.Every(ctx, reportInterval, n.reportActivity) })
 	if n.persister != nil {
 		n.tasks.Go(func() { background.Every(ctx, reportInterval, n.checkDiskSpace) })
 	}

@@ -1,12 +1,15 @@
 package cluster_test
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rlserver/rlserver/internal/base/background"
 	"github.com/rlserver/rlserver/internal/testing/servertest"
+	"github.com/rlserver/rlserver/report/activity"
 	"github.com/rlserver/rlserver/tests/harness"
 )
 
@@ -32,6 +35,8 @@ func TestHiddenLimitIsShownEverywhere(t *testing.T) {
 		all[0].Do(t, "RL.POLICY.SET per-ip PER address LIMIT 1000 WINDOW 1m PRIORITY 1")
 		harness.WaitPolicy(t, all, "per-ip")
 		flood := func(client string) {
+			// The nodes date their counts at whole seconds. Begin at one, so that the counts get the next.
+			<-time.After(background.UntilTick(time.Second))
 			for _, n := range all {
 				harness.Dial(t, n.Addr, nil).Repeat(t, 40, "RL.CHECK "+client+" ADDRESS 192.0.2.1")
 			}
@@ -65,5 +70,19 @@ func TestHiddenLimitIsShownEverywhere(t *testing.T) {
 
 		all[2].Kill(t)
 		expectOutput(t, all[1], "policies list", 0, "unused default 0 0 unknown", "Counts are missing from n3.")
+	})
+}
+
+func TestUseIsDatedInASecondThatAlsoMarksTheRates(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		n := harness.NewNode(t, "n1").Start(t, "--bootstrap-expect", "1")
+		n.ExpectReady(t)
+		n.Do(t, "RL.POLICY.SET per-user LIMIT 100 WINDOW 1m")
+		for decided := 1; decided <= 20; decided++ {
+			<-time.After(background.UntilTick(activity.MarkInterval) + activity.MarkInterval - time.Second/2)
+			n.Do(t, "RL.CHECK ada")
+			<-time.After(3 * time.Second)
+			expectOutput(t, n, "policies list", 0, fmt.Sprintf("per-user default %d 0 2s ago", decided))
+		}
 	})
 }
