@@ -143,6 +143,7 @@ func (d *departure) slotsToDrain() int {
 
 // voteWait limits how long a stopping voter waits for its vote to move, counted from when it has
 // recorded its stop in the Raft log. It leaves clients a part of the default --drain-timeout.
+// A starting node waits as long for a vote that the cluster lacks.
 const voteWait = 4 * time.Second
 
 // awaitVoteMove waits until the leader has given this stopping node's vote to another member. It

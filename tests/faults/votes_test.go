@@ -187,3 +187,35 @@ func TestFaultVoteMovesInPartition(t *testing.T) {
 		s.load.stopAndCheck(t, true)
 	})
 }
+
+// Whoever replaces nodes in turn stops the next one as soon as this one is ready.
+func TestReplacementIsReadyOnlyWithItsVote(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		s := newTestCluster(t, nil, "--auto-replace")
+		for _, from := range s.Nodes {
+			for _, to := range s.Others(from) {
+				servertest.Network(t).Delay(from.IP, to.IP, 25*time.Millisecond)
+			}
+		}
+		for _, n := range slices.Concat(s.Nodes, s.Nodes) {
+			wipe(t, n)
+			n.ExpectReady(t)
+			if voters, _ := split(t, []*harness.Node{n}); len(voters) == 0 {
+				t.Fatalf("%s is ready without a vote", n.Name)
+			}
+		}
+		s.expectHealed(t)
+	})
+}
+
+func TestNodeGetsReadyWithoutAVoteThatTheLeaderWithholds(t *testing.T) {
+	servertest.Simulate(t, func(t *testing.T) {
+		leader := harness.NewNode(t, "n1").Start(t, "--bootstrap-expect", "1", "--voters", "1")
+		leader.ExpectReady(t)
+		n := harness.NewNode(t, "n2").Start(t, "--join", leader.BusAddr, "--voters", "3")
+		n.ExpectReady(t)
+		if voters, _ := split(t, []*harness.Node{n}); len(voters) != 0 {
+			t.Error("n2 has a vote")
+		}
+	})
+}
