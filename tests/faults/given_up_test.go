@@ -26,12 +26,8 @@ func TestReplacingInTurnLosesNothing(t *testing.T) {
 		q := s.newQuotas(t, clients, loosely)
 		q.useAll(s.Nodes[0], 7)
 		settle(t, s.Nodes...)
-		if network := servertest.Network(t); network != nil { // without a delay, copying takes no time
-			for _, from := range s.Nodes {
-				for _, to := range s.Others(from) {
-					network.Delay(from.IP, to.IP, 2*time.Millisecond)
-				}
-			}
+		if servertest.Network(t) != nil { // without a delay, copying takes no time
+			s.delayAll(t, func() time.Duration { return 2 * time.Millisecond })
 		}
 		s.replaceInTurn(t)
 		s.expectHealed(t)

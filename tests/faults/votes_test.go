@@ -192,11 +192,7 @@ func TestFaultVoteMovesInPartition(t *testing.T) {
 func TestReplacementIsReadyOnlyWithItsVote(t *testing.T) {
 	servertest.Simulate(t, func(t *testing.T) {
 		s := newTestCluster(t, nil, "--auto-replace")
-		for _, from := range s.Nodes {
-			for _, to := range s.Others(from) {
-				servertest.Network(t).Delay(from.IP, to.IP, 25*time.Millisecond)
-			}
-		}
+		s.delayAll(t, func() time.Duration { return 25 * time.Millisecond })
 		for _, n := range slices.Concat(s.Nodes, s.Nodes) {
 			wipe(t, n)
 			n.ExpectReady(t)
